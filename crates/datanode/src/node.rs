@@ -21,6 +21,7 @@ mod catch_up;
 mod claim;
 mod clock_check;
 mod data_dir;
+mod distances;
 mod epoch;
 mod holes;
 mod leftovers;

@@ -229,6 +229,9 @@ impl Worker {
                 detail,
             } => self.stop_damaged(shard, version, detail, turn),
             Input::Levels(levels) => self.levels = levels::Levels(levels),
+            Input::Distances(millis) => {
+                self.allowances = preferred_leader::Allowances::new(&millis, &self.tuning)
+            }
             Input::HandOver => self.hand_over(turn),
         }
     }
@@ -237,7 +240,7 @@ impl Worker {
         self.look_for_pause(turn);
         let shards: Vec<_> = self.awake.iter().copied().collect();
         let (tuning, leaving) = (self.tuning.clone(), self.leaving);
-        let tail_bytes = self.tail_bytes();
+        let (tail_bytes, allowances) = (self.tail_bytes(), self.allowances.clone());
         let ticks = self.relied.ticks();
         let mut transfers = preferred_leader::TRANSFERS_PER_TICK;
         let (mut applies, mut witnesses) = (false, Vec::new());
@@ -261,7 +264,11 @@ impl Worker {
                 if leaving {
                     group.hand_over_to(|_| true);
                 } else {
-                    group.return_leadership(tuning.preferred_leader_ticks, &mut transfers);
+                    group.return_leadership(
+                        tuning.preferred_leader_ticks,
+                        &allowances,
+                        &mut transfers,
+                    );
                 }
                 let done = group.done();
                 news = group.freshness.look(

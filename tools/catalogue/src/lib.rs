@@ -890,6 +890,18 @@ catalogue! {
         needs: "a disk that hangs or is full for many seconds on a node that leads",
         caught_by: Ci("one-node", "writes-throughout"),
     }
+    NoAllowanceForMatched "no-allowance-for-matched" {
+        mistake: "A distant preferred leader must have the entries as soon as a near one.",
+        violates: "leaders reach their home",
+        needs: "steady writes, and one region far from the others",
+        caught_by: Ci("far-home", "leaders-reach-home"),
+    }
+    NoAllowanceForApplied "no-allowance-for-applied" {
+        mistake: "A distant preferred leader must apply the entries as soon as a near one.",
+        violates: "leaders reach their home",
+        needs: "steady writes, and one region far from the others",
+        caught_by: Test("datanode"),
+    }
     HomeBeforeApplied "home-before-applied" {
         mistake: "The preferred leader gets its shards back as soon as its log is level, whatever it has applied.",
         violates: "a put succeeds within five seconds while a majority is healthy",

@@ -24,7 +24,7 @@ use super::sampler::Sampler;
 use super::server::serve;
 use super::space::{Limits, Watcher};
 use super::splitter::Splitter;
-use super::{Instance, Opened, StartError, parents};
+use super::{Instance, Opened, StartError, distances, parents};
 use crate::admission::Admission;
 use crate::device::{Storage, mark};
 use crate::disk_use::DiskUse;
@@ -330,6 +330,7 @@ impl Common {
             disk_use: self.disk_use.clone(),
         };
         let sweeping = keep_swept(self.searches.clone(), self.store.clone(), links.clone());
+        let distances = distances::run(self.forwarder.pool(), self.workers.clone());
         let mut until = self.stopping.clone();
         tokio::spawn(async move {
             tokio::select! {
@@ -340,6 +341,7 @@ impl Common {
                 never = clock_check.run() => match never {},
                 never = parents::run(links, replicas, found) => match never {},
                 never = splitter.run() => match never {},
+                never = distances => match never {},
                 never = sweeping => match never {},
                 never = sampler.run() => match never {},
                 never = holes.run() => match never {},

@@ -119,6 +119,8 @@ pub enum Input {
     },
     /// The levels that the cluster's nodes have announced.
     Levels(BTreeMap<NodeId, Level>),
+    /// The round trips to the distant nodes, in milliseconds.
+    Distances(BTreeMap<NodeId, u64>),
     /// Starts or ends a replica's quarantine. A quarantined replica serves nothing and sends
     /// nothing, but keeps its data.
     Quarantine {

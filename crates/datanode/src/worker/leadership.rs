@@ -6,6 +6,7 @@ use model::NodeId;
 use raft::{Fitness, FollowerProgress, Member};
 
 use super::group::{Running, no_leader};
+use super::preferred_leader::Allowances;
 use super::state::{Turn, Worker};
 
 impl Worker {
@@ -96,13 +97,23 @@ impl Running {
 
     /// Called once per tick: transfers the leadership to the preferred leader if it is due and
     /// `transfers` is not zero.
-    pub(super) fn return_leadership(&mut self, shortest_wait: u32, transfers: &mut u32) {
+    pub(super) fn return_leadership(
+        &mut self,
+        shortest_wait: u32,
+        allowances: &Allowances,
+        transfers: &mut u32,
+    ) {
         let may_lead = |member: Member| {
             self.distrust.is_none()
                 && !self.content.differs(NodeId(member.node))
                 && !self.sending.contains_key(&member.id)
         };
-        self.preferred_leader
-            .tick(&mut self.replica, may_lead, shortest_wait, transfers);
+        self.preferred_leader.tick(
+            &mut self.replica,
+            may_lead,
+            shortest_wait,
+            allowances,
+            transfers,
+        );
     }
 }

@@ -11,6 +11,9 @@
 //! | the preferred leader lags, is silent, is not fit to lead or gets a snapshot; or a transfer is in progress; or contents are distrusted | the count starts again |
 //! | after a transfer, the preferred leader did not lead for as long as the wait before it | the next wait is twice as long, up to [`LONGEST_WAIT`] times the first one |
 //!
+//! A distant preferred leader may lag by its [allowance](Allowances) more, because nearer followers
+//! commit without it. The transfer itself still waits for the whole log.
+//!
 //! During a transfer, writes are refused for a few round trips, or for an election timeout if the
 //! preferred leader does not take over. Routers retry refused writes. So failed transfers must be
 //! rare, which is the reason for the back-off and for the wait before the first transfer.
@@ -18,8 +21,12 @@
 //! This module reads no clock and uses no random numbers. The place of the leadership only affects
 //! load, never correctness: any replica may lead at any time.
 
+use std::collections::{BTreeMap, VecDeque};
+
 use model::NodeId;
 use raft::{Fitness, FollowerProgress, FollowerState, Index, Member, Replica, ReplicaId, Role};
+
+use crate::tuning::Tuning;
 
 /// The number of transfers that a worker starts per tick. The limit keeps the number of groups that
 /// pause at once small after a node has returned.
@@ -28,6 +35,24 @@ pub(super) const TRANSFERS_PER_TICK: u32 = 1;
 /// The longest wait for a preferred leader that does not keep the leadership, as a multiple of the
 /// shortest. With a shortest wait of five seconds, it is one minute.
 const LONGEST_WAIT: u32 = 12;
+
+/// For each distant node: two round trips in ticks. A transfer must end within an election timeout,
+/// so half of that is the limit.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Allowances(BTreeMap<NodeId, usize>);
+
+impl Allowances {
+    pub(super) fn new(round_trip_millis: &BTreeMap<NodeId, u64>, tuning: &Tuning) -> Self {
+        let ticks = |(&node, millis): (_, &u64)| {
+            let ticks = (2 * millis).div_ceil(tuning.tick_millis.max(1));
+            (
+                node,
+                ticks.min(u64::from(tuning.election_ticks / 2)) as usize,
+            )
+        };
+        Self(round_trip_millis.iter().map(ticks).collect())
+    }
+}
 
 /// A group's preferred leader, and what this replica has observed about it.
 #[derive(Debug, Default)]
@@ -41,7 +66,9 @@ pub(super) struct PreferredLeader {
     led: u32,
     /// The number of transfers to it that did not last.
     failed: u32,
-    /// The commit index at the latest tick.
+    /// The commit indexes of the latest tick and of those within the allowance, newest first.
+    allowed: VecDeque<Index>,
+    /// The oldest of them. The preferred leader must have it.
     committed: Index,
     /// Two commit indexes from earlier ticks. The preferred leader must have applied the older one.
     applied: (Index, Index),
@@ -84,8 +111,20 @@ impl PreferredLeader {
         (self.ready, self.led) = (0, 0);
     }
 
-    fn note_committed(&mut self, committed: Index) {
-        self.committed = committed;
+    fn note_committed(&mut self, latest: Index, allowance: usize) {
+        self.allowed.truncate(allowance);
+        self.allowed.push_front(latest);
+        let oldest = self.allowed.back().copied().unwrap_or(latest);
+        self.committed = if mutant!(NoAllowanceForMatched) {
+            latest
+        } else {
+            oldest
+        };
+        let committed = if mutant!(NoAllowanceForApplied) {
+            latest
+        } else {
+            oldest
+        };
         self.ticks += 1;
         if self.ticks.is_multiple_of(NEWS_TICKS) {
             self.applied = (committed, self.applied.0);
@@ -127,6 +166,7 @@ impl PreferredLeader {
         replica: &mut Replica,
         may_lead: impl Fn(Member) -> bool,
         shortest_wait: u32,
+        allowances: &Allowances,
         transfers: &mut u32,
     ) {
         let mut voters = replica.membership().voters.iter();
@@ -135,7 +175,8 @@ impl PreferredLeader {
             return;
         };
         let sight = self.sight(replica, preferred_leader, may_lead);
-        self.note_committed(replica.committed());
+        let allowance = allowances.0.get(&NodeId(preferred_leader.node));
+        self.note_committed(replica.committed(), allowance.copied().unwrap_or(0));
         self.note(sight, shortest_wait);
         if *transfers == 0 || !self.is_due(shortest_wait) {
             return;
@@ -253,6 +294,31 @@ mod tests {
         noted(&mut preferred_leader, Sight::Preferred, 1);
         assert_eq!(preferred_leader.failed, 0);
         assert_eq!(ticks_until_due(&mut preferred_leader), SHORTEST);
+    }
+
+    #[test]
+    fn a_distant_node_may_lag_by_two_round_trips_up_to_half_an_election_timeout() {
+        for (millis, ticks) in [(0, 0), (5, 1), (90, 4), (1000, 5)] {
+            let allowances = Allowances::new(&[(NodeId(1), millis)].into(), &Tuning::default());
+            let mut preferred = PreferredLeader::default();
+            for tick in 1..=100 {
+                preferred.note_committed(Index(tick), allowances.0[&NodeId(1)]);
+            }
+            assert_eq!(
+                (preferred.committed.0, preferred.applied.1.0),
+                (100 - ticks, 96 - ticks)
+            );
+        }
+    }
+
+    #[cfg(feature = "mutants")]
+    #[test]
+    fn the_mutant_is_noticed() {
+        let test = a_distant_node_may_lag_by_two_round_trips_up_to_half_an_election_timeout;
+        assert!(mutants::is_noticed(
+            mutants::Mutant("NoAllowanceForApplied"),
+            test
+        ));
     }
 
     #[test]

@@ -13,6 +13,7 @@ use super::group::{Group, Running};
 use super::input::Callback;
 use super::levels::Levels;
 use super::output::Outputs;
+use super::preferred_leader::Allowances;
 use super::relied::Relied;
 use crate::tuning::Tuning;
 use environment::Now;
@@ -40,6 +41,7 @@ pub struct Worker {
     pub(super) relied: Relied,
     pub(super) absences: Absences,
     pub(super) levels: Levels,
+    pub(super) allowances: Allowances,
     /// The node is shutting down, so it hands over every leadership that it gets.
     pub(super) leaving: bool,
     pub(super) wall_clock: WallClock,
@@ -85,6 +87,7 @@ impl Worker {
             unsound: BTreeSet::new(),
             relied: Relied::default(),
             levels: Levels::default(),
+            allowances: Allowances::default(),
             leaving: false,
             wall_clock: WallClock::default(),
             ages_hold_until: 0,

@@ -1,4 +1,3 @@
-
 use api::internal::{Append, Entry, Heartbeat, Quiesce};
 use futures::{FutureExt, StreamExt};
 
