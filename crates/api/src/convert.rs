@@ -145,6 +145,7 @@ pub fn result_message(
         correlation,
         leader: leader.map_or(0, |node| node.0),
         demand: 0,
+        index: 0,
         kind: Some(match answer {
             Ok(response) => Kind::Response(response.encode()),
             Err(error) => Kind::Failure(error.into()),

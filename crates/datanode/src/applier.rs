@@ -529,7 +529,7 @@ fn answer(applied: Vec<shard::Applied>, replies: Replies, leader: Option<NodeId>
         for (response, reply) in entry.responses.into_iter().zip(waiters) {
             match (reply, response) {
                 (Some(reply), Response::Moved(at)) => reply.fail(leader, Error::moved(at)),
-                (Some(reply), response) => reply.answer(leader, Ok(response)),
+                (Some(reply), response) => reply.answer_at(leader, Ok(response), index),
                 (None, _) => {}
             }
         }

@@ -9,16 +9,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::internal::operation;
 use api::{Error, internal};
 use environment::{Clock, Network};
 use model::NodeId;
+use raft::Index;
 use rpc::local::LocalNodes;
 use rpc::{ConnectionPool, NotSent, Outcome, Timing};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout_at};
 
 use crate::admission::overloaded;
-use crate::operation::{Request, ShardResult};
+use crate::operation::{Request, ShardResult, Shortcut};
 use crate::worker::no_leader;
 
 /// Forwards operations. Clones share their connections.
@@ -26,16 +28,14 @@ use crate::worker::no_leader;
 pub struct Forwarder {
     nodes: Arc<ConnectionPool>,
     clock: Arc<dyn Clock>,
+    /// This node and its incarnation, for vouchers.
+    process: (NodeId, u64),
 }
 
 impl Forwarder {
-    /// Creates a forwarder without connections.
-    pub fn new(clock: Arc<dyn Clock>, network: Arc<dyn Network>) -> Self {
-        Self::with_local(clock, network, LocalNodes::default())
-    }
-
-    /// The same, but it calls these nodes directly.
-    pub(crate) fn with_local(
+    /// Creates a forwarder without connections. It calls the `local` nodes directly.
+    pub(crate) fn new(
+        process: (NodeId, u64),
         clock: Arc<dyn Clock>,
         network: Arc<dyn Network>,
         local: LocalNodes,
@@ -43,6 +43,7 @@ impl Forwarder {
         Self {
             nodes: Arc::new(ConnectionPool::new(network, Timing::default()).with_local(local)),
             clock,
+            process,
         }
     }
 
@@ -66,13 +67,26 @@ impl Forwarder {
             shard,
             operation,
             deadline_millis,
+            shortcut,
             reply,
             ..
         } = request;
         let write = operation.is_write();
         let left = deadline_millis.saturating_sub(self.clock.now().monotonic_millis);
         let deadline = Instant::now() + Duration::from_millis(left);
+        let shortcut = match shortcut {
+            Some(Shortcut::Vouched(voucher)) => {
+                Some(operation::Shortcut::Voucher(internal::Voucher {
+                    replica: voucher.replica.0,
+                    term: voucher.term.0,
+                    node: self.process.0.0,
+                    incarnation: self.process.1,
+                }))
+            }
+            Some(Shortcut::AtLeast(_)) | None => None,
+        };
         let operation = internal::Operation {
+            shortcut,
             table: shard.table.0,
             shard: shard.number,
             forwarded: true,
@@ -89,8 +103,12 @@ impl Forwarder {
                         outcome = timeout_at(deadline, outcome) => outcome.unwrap_or(Outcome::Lost),
                         () = reply.cancelled() => Outcome::Lost,
                     };
+                    let index = match &outcome {
+                        Outcome::Answer(answer) => Index(answer.index),
+                        Outcome::NotSent(_) | Outcome::Lost => Index(0),
+                    };
                     let (leader, answer) = answer(to, write, outcome);
-                    reply.answer(leader, answer);
+                    reply.answer_at(leader, answer, index);
                 });
             }
         }
@@ -170,7 +188,12 @@ mod tests {
     async fn the_leader_hears_that_the_caller_of_a_forwarded_write_has_gone() {
         let clock = Arc::new(environment::SystemClock::default());
         let (wire, mut connections) = mpsc::unbounded_channel();
-        let forwarder = Forwarder::new(clock.clone(), Arc::new(Wire(wire)));
+        let forwarder = Forwarder::new(
+            (NodeId(2), 1),
+            clock.clone(),
+            Arc::new(Wire(wire)),
+            LocalNodes::default(),
+        );
         let leader = NodeId(1);
         forwarder.set_members(&BTreeMap::from([(leader, "leader:1".to_owned())]));
         let (answers, mut answered) = mpsc::unbounded_channel();
@@ -184,6 +207,7 @@ mod tests {
             operation: Command::Seal.into(),
             deadline_millis: clock.now().monotonic_millis + 60_000,
             forwarded: false,
+            shortcut: None,
             reply: Reply::new(caller.clone(), 1, true, None),
         };
         forwarder.forward(&Handle::current(), leader, request);
@@ -217,6 +241,7 @@ mod tests {
         for result in [Ok(Response::Applied { version: 4 }), Err(refused)] {
             let given = rpc::Answer {
                 demand: environment::Demand::default(),
+                index: 0,
                 leader,
                 result: result.clone(),
             };

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use api::{Error, Reason};
 use futures::future::BoxFuture;
 use model::{NodeId, Operation, Response, ShardId};
+use raft::{Index, Voucher};
 
 use crate::admission::Permit;
 
@@ -24,6 +25,12 @@ pub type ShardResult = Result<Response, Error>;
 pub trait ReplySink: Send + Sync {
     /// Sends an answer. `leader` is the shard's leader, as far as is known. Must not block.
     fn answer(&self, correlation: u64, leader: Option<NodeId>, answer: ShardResult);
+
+    /// The same for a command that the entry at this index has applied. Without the index, the
+    /// router asks the leader for its own writes.
+    fn answer_at(&self, correlation: u64, leader: Option<NodeId>, answer: ShardResult, _: Index) {
+        self.answer(correlation, leader, answer);
+    }
 
     /// Runs work that may take long, on a thread that may wait.
     fn run(&self, work: Box<dyn FnOnce() + Send>) {
@@ -98,6 +105,13 @@ impl Reply {
         }
     }
 
+    /// See [`ReplySink::answer_at`].
+    pub fn answer_at(mut self, leader: Option<NodeId>, answer: ShardResult, index: Index) {
+        if let Some(sink) = self.sink.take() {
+            sink.answer_at(self.correlation, leader, answer, index);
+        }
+    }
+
     /// Answers when `read` has returned, which may take long. Does not wait for it.
     pub fn answer_later(
         self,
@@ -144,7 +158,17 @@ pub struct Request {
     pub deadline_millis: u64,
     /// Another node has forwarded the operation. It must not be forwarded again.
     pub forwarded: bool,
+    pub shortcut: Option<Shortcut>,
     pub reply: Reply,
+}
+
+/// What can spare a consistent read the leader's round.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Shortcut {
+    /// The caller only needs its own writes, which the log has up to this index.
+    AtLeast(Index),
+    /// A follower has forwarded the read.
+    Vouched(Voucher),
 }
 
 #[cfg(test)]

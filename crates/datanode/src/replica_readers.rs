@@ -263,21 +263,24 @@ impl ReplicaReaders {
 
     /// Makes a read of a global index consistent if this replica may lack a part of the backfill.
     /// The controller configures an index table only after its backfill, so that is the proof.
-    pub(crate) fn require_backfill(&self, shard: ShardId, read: &mut Read) {
+    /// Returns whether the read needs the leader for that reason.
+    pub(crate) fn require_backfill(&self, shard: ShardId, read: &mut Read) -> bool {
         let consistency = match read {
-            Read::Search { .. } if mutant!(SearchIgnoresMark) => return,
+            Read::Search { .. } if mutant!(SearchIgnoresMark) => return false,
             Read::Search { consistency, .. }
             | Read::IndexScan {
                 source: IndexSource::Items,
                 consistency,
                 ..
             } => consistency,
-            _ => return,
+            _ => return false,
         };
         let has_backfill = self.get(shard).is_some_and(|it| it.configured().is_some());
-        if !has_backfill && !mutant!(BackfillNotRequired) {
+        let needs_leader = !has_backfill && !mutant!(BackfillNotRequired);
+        if needs_leader {
             *consistency = Consistency::Strong;
         }
+        needs_leader
     }
 
     /// Whether a replica refuses writes and consistent reads because its table is being deleted.

@@ -1,7 +1,7 @@
 //! Ensures that only one process sends Raft messages as a given node.
 //!
 //! A process on a copy of another node's data directory has that node's id, but an old log. Its
-//! votes and confirmations must not count. The [member's record](crate::node) excludes such a
+//! votes, confirmations and vouchers must not count. The [member's record](crate::node) excludes such a
 //! process as long as the coordination store can detect it. The store can't if the original is cut
 //! off from it, but nodes that are connected to the original can. While one process of a node has a
 //! stream open, they accept no other process of that node.
@@ -12,8 +12,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use api::internal;
 use model::NodeId;
 use parking_lot::Mutex;
+use raft::{ReplicaId, Term, Voucher};
 
 /// See the [module](self).
 #[derive(Clone, Default)]
@@ -52,6 +54,16 @@ impl Senders {
             incarnation,
         })
     }
+
+    /// A voucher counts only from the process whose Raft messages count. A copy could vouch for a
+    /// term that the original has left.
+    pub(crate) fn check(&self, voucher: internal::Voucher) -> Option<Voucher> {
+        let incarnation = self.open.lock().get(&NodeId(voucher.node))?.incarnation;
+        (incarnation == voucher.incarnation || mutant!(CopyVouches)).then_some(Voucher {
+            replica: ReplicaId(voucher.replica),
+            term: Term(voucher.term),
+        })
+    }
 }
 
 impl Sending {
@@ -76,6 +88,30 @@ impl Drop for Sending {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_process_with_an_open_stream_vouches() {
+        let senders = Senders::default();
+        let counts = |incarnation| {
+            let voucher = internal::Voucher {
+                node: 1,
+                incarnation,
+                ..Default::default()
+            };
+            senders.check(voucher).is_some()
+        };
+        let stream = senders.begin(NodeId(1), 10);
+        assert_eq!([10, 11].map(counts), [true, false]);
+        drop(stream);
+        assert!(!counts(10));
+    }
+
+    #[cfg(feature = "mutants")]
+    #[test]
+    fn the_mutant_is_noticed() {
+        let test = only_the_process_with_an_open_stream_vouches;
+        assert!(mutants::is_noticed(mutants::Mutant("CopyVouches"), test));
+    }
 
     #[test]
     fn another_process_of_the_same_node_is_listened_to_once_the_first_has_no_stream_left() {

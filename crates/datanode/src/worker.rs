@@ -23,6 +23,7 @@
 //! caller's [`Reply`](crate::operation::Reply), which the applier answers.
 
 mod absences;
+mod at_least;
 mod checkpoints;
 mod clock;
 mod compaction;
@@ -83,6 +84,7 @@ impl Worker {
         }
         for shard in std::mem::take(&mut turn.touched) {
             self.visit(shard, &mut turn);
+            self.serve_early_reads(shard, &mut turn);
             self.note_quiesced(shard);
             if let Some(Group::Running(group)) = self.groups.get_mut(&shard)
                 && group.freshness.is_fresh_at_rest(group.is_quiesced)
@@ -238,6 +240,7 @@ impl Worker {
 
     fn tick(&mut self, turn: &mut Turn) {
         self.look_for_pause(turn);
+        self.end_waits_of_early_reads(turn);
         let shards: Vec<_> = self.awake.iter().copied().collect();
         let (tuning, leaving) = (self.tuning.clone(), self.leaving);
         let (tail_bytes, allowances) = (self.tail_bytes(), self.allowances.clone());

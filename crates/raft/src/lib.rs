@@ -95,6 +95,6 @@ pub use entry::{Entry, EntryKind, UnknownEntryKind};
 pub use error::{Broken, Refusal};
 pub use ids::{Index, PersistToken, ReadToken, ReplicaId, Term};
 pub use membership::{Learner, Member, Membership};
-pub use message::{AppendResult, Body, Fitness, Message};
+pub use message::{AppendResult, Body, Fitness, Message, Voucher};
 pub use progress::{FollowerProgress, FollowerState};
 pub use replica::Replica;

@@ -17,6 +17,15 @@ pub struct Message {
     pub body: Body,
 }
 
+/// Says that a replica was in this term after a certain read began. It travels with that read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Voucher {
+    /// The replica that has passed the read on.
+    pub replica: ReplicaId,
+    /// Its term at that moment.
+    pub term: Term,
+}
+
 /// The content of a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Body {

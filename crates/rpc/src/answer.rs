@@ -14,6 +14,8 @@ pub struct Answer {
     pub result: Result<Response, Error>,
     /// Which clients that node has.
     pub demand: Demand,
+    /// The index of the entry that has applied a command. 0 if the node names none.
+    pub index: u64,
 }
 
 impl From<internal::OperationResult> for Answer {
@@ -22,6 +24,7 @@ impl From<internal::OperationResult> for Answer {
             leader: (result.leader != 0).then_some(NodeId(result.leader)),
             result: convert::answer(result.kind),
             demand: Demand(result.demand),
+            index: result.index,
         }
     }
 }

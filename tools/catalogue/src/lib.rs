@@ -227,6 +227,42 @@ catalogue! {
         caught_by: Soak("stale-leaders"),
         seen_in: "etcd, jraft",
     }
+    VoucherOfAnyTerm "voucher-of-any-term" {
+        mistake: "A leader takes the voucher of a follower that is in another term.",
+        violates: "linearizability",
+        needs: "a forwarded read that reaches a deposed leader",
+        caught_by: Test("raft"),
+    }
+    VoucherBeforeOwnTerm "voucher-before-own-term" {
+        mistake: "A new leader takes a voucher before it has committed an entry of its own term.",
+        violates: "linearizability",
+        needs: "forwarded reads while leaders change under load",
+        caught_by: Test("raft"),
+    }
+    LearnerVouches "learner-vouches" {
+        mistake: "A leader takes the voucher of a replica without a vote.",
+        violates: "linearizability",
+        needs: "a leader that is cut off together with its learner",
+        caught_by: Test("raft"),
+    }
+    AnyVoterVouches "any-voter-vouches" {
+        mistake: "One voucher is enough, also among five voters or in a joint configuration.",
+        violates: "linearizability",
+        needs: "a leader that is cut off together with one follower",
+        caught_by: Test("raft"),
+    }
+    CopyVouches "copy-vouches" {
+        mistake: "A leader takes the voucher of a process on a copy of a data directory.",
+        violates: "linearizability",
+        needs: "a copy that runs beside its original, and a deposed leader",
+        caught_by: Test("datanode"),
+    }
+    VoucherCoversOtherReads "voucher-covers-other-reads" {
+        mistake: "A voucher confirms all reads that wait at the leader.",
+        violates: "linearizability",
+        needs: "a late voucher that reaches a deposed leader",
+        caught_by: Test("datanode"),
+    }
     ReadBeforeOwnTerm "read-before-own-term" {
         mistake: "A new leader serves consistent reads before it has committed an entry of its own term.",
         violates: "linearizability",
@@ -784,6 +820,24 @@ catalogue! {
         violates: "a client reads its own writes through its router",
         needs: "eventual reads right after writes",
         caught_by: Ci("one-node", "own-writes"),
+    }
+    IndexOfEarlierEntry "index-of-earlier-entry" {
+        mistake: "The answer to a write names the entry before its own, such as the prepare before a commit.",
+        violates: "a client reads its own writes through its router",
+        needs: "a near follower that learns of commits late",
+        caught_by: Ci("region-pulses", "own-writes"),
+    }
+    LoggedCountsAsApplied "logged-counts-as-applied" {
+        mistake: "A follower answers for an index that it has in its log, and not yet in its state.",
+        violates: "a client reads its own writes through its router",
+        needs: "a near follower that learns of commits late",
+        caught_by: Test("datanode"),
+    }
+    OldReplicaHasOwnWrites "old-replica-has-own-writes" {
+        mistake: "A replica that knows that its data is old answers, because it has the writes of the router.",
+        violates: "eventual reads are at most five seconds old",
+        needs: "a scan after a write to another shard, and a follower that is cut off",
+        caught_by: Test("datanode"),
     }
     PagesWithoutOwnWrites "pages-without-own-writes" {
         mistake: "A router remembers its writes for reads of single items only.",

@@ -29,6 +29,9 @@ pub struct Operation {
     pub demand: u64,
     #[prost(oneof = "operation::Kind", tags = "6, 7")]
     pub kind: ::core::option::Option<operation::Kind>,
+    /// A consistent read can have one of these. Older nodes ignore it, and the leader asks a majority.
+    #[prost(oneof = "operation::Shortcut", tags = "9, 10")]
+    pub shortcut: ::core::option::Option<operation::Shortcut>,
 }
 /// Nested message and enum types in `Operation`.
 pub mod operation {
@@ -41,6 +44,28 @@ pub mod operation {
         #[prost(bytes, tag = "7")]
         Command(::prost::bytes::Bytes),
     }
+    /// A consistent read can have one of these. Older nodes ignore it, and the leader asks a majority.
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Shortcut {
+        /// The caller only needs the log up to this index, so any current replica that has it may answer.
+        #[prost(uint64, tag = "9")]
+        AtLeast(u64),
+        #[prost(message, tag = "10")]
+        Voucher(super::Voucher),
+    }
+}
+/// The replica that forwards a read was in this term when it took the read.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Voucher {
+    #[prost(fixed64, tag = "1")]
+    pub replica: u64,
+    #[prost(uint64, tag = "2")]
+    pub term: u64,
+    /// Its process, as in a PeerFrame.
+    #[prost(fixed64, tag = "3")]
+    pub node: u64,
+    #[prost(fixed64, tag = "4")]
+    pub incarnation: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ResultBatch {
@@ -57,6 +82,9 @@ pub struct OperationResult {
     /// Which clients the sender has: an `environment::Demand`.
     #[prost(fixed64, tag = "5")]
     pub demand: u64,
+    /// With the response to a command: the index of its entry. Older nodes send 0.
+    #[prost(uint64, tag = "6")]
+    pub index: u64,
     #[prost(oneof = "operation_result::Kind", tags = "3, 4")]
     pub kind: ::core::option::Option<operation_result::Kind>,
 }

@@ -97,7 +97,12 @@ impl Opened {
             searches,
             workers: Workers::new(&options.tuning),
             peers: Arc::new(peers.with_local(local.clone())),
-            forwarder: Forwarder::with_local(environment.clock, environment.network, local.clone()),
+            forwarder: Forwarder::new(
+                (node, incarnation),
+                environment.clock,
+                environment.network,
+                local.clone(),
+            ),
             options,
             tasks,
             health,

@@ -21,6 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 
+use api::internal::operation::Shortcut as Offered;
 use api::internal::operation_result::Kind;
 use api::internal::{self, OperationBatch, OperationResult, ResultBatch};
 use api::{Error, convert};
@@ -28,6 +29,7 @@ use environment::{Clock, Demand, Offload, Scheduler};
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt};
 use model::{Consistency, Key, NodeId, Operation, Read, ShardId, limits};
+use raft::Index;
 use rpc::local::{Answers, Operations};
 use shard::ReadHandle;
 use tokio::sync::{Notify, mpsc};
@@ -38,9 +40,10 @@ use super::cancelled::Cancelled;
 use super::lanes::Lanes;
 use super::unsound::submit_if_readable;
 use crate::admission::{Admission, overloaded};
-use crate::operation::{Reply, ReplySink, Request, ShardResult};
+use crate::operation::{Reply, ReplySink, Request, ShardResult, Shortcut};
 use crate::replica_readers::{self, EventualRead, ReplicaReaders};
 use crate::runtime::Workers;
+use crate::senders::Senders;
 use crate::worker::Input;
 
 /// Maximum size of a frame of answers, in bytes. A single larger answer gets a frame of its own.
@@ -94,6 +97,7 @@ impl Service {
             offload: self.offload,
             admission: self.admission.clone(),
             readers: self.readers.clone(),
+            senders: self.senders.clone(),
             workers: self.workers.clone(),
             sink: Arc::new(Sink::new(answers, backlog.clone(), self.offload)),
             backlog,
@@ -109,6 +113,7 @@ struct Intake {
     offload: Offload,
     admission: Admission,
     readers: ReplicaReaders,
+    senders: Senders,
     workers: Workers,
     sink: Arc<Sink>,
     backlog: Arc<Backlog>,
@@ -194,8 +199,15 @@ impl Sink {
 
 impl ReplySink for Sink {
     fn answer(&self, correlation: u64, leader: Option<NodeId>, answer: ShardResult) {
+        self.answer_at(correlation, leader, answer, Index(0));
+    }
+
+    fn answer_at(&self, correlation: u64, leader: Option<NodeId>, answer: ShardResult, at: Index) {
         self.cancelled.remove(correlation);
-        (self.answers)(convert::result_message(correlation, leader, answer));
+        (self.answers)(OperationResult {
+            index: at.0 - u64::from(mutant!(IndexOfEarlierEntry) && at.0 > 0),
+            ..convert::result_message(correlation, leader, answer)
+        });
     }
 
     fn run(&self, work: Box<dyn FnOnce() + Send>) {
@@ -347,8 +359,15 @@ impl Intake {
             }
             return Ok(());
         }
+        let mut shortcut = None;
         if let Operation::Read(read) = &mut decoded {
-            self.readers.require_backfill(shard, read);
+            let needs_leader = self.readers.require_backfill(shard, read);
+            shortcut = operation.shortcut.and_then(|offered| match offered {
+                Offered::AtLeast(index) => {
+                    (!needs_leader).then_some(Shortcut::AtLeast(Index(index)))
+                }
+                Offered::Voucher(voucher) => self.senders.check(voucher).map(Shortcut::Vouched),
+            });
         }
         if let Some(answer) = self.readers.answer_for_split(shard, &decoded, now) {
             self.sink.answer(correlation, None, answer);
@@ -382,6 +401,7 @@ impl Intake {
             operation: decoded,
             deadline_millis: arrived + timeout,
             forwarded: operation.forwarded,
+            shortcut,
             reply,
         };
         if board.damage.is_unsound(shard) && request.operation.is_write() {
@@ -483,6 +503,7 @@ mod tests {
             offload: Offload::Threads,
             admission: Admission::new(10, 1000),
             readers: ReplicaReaders::default(),
+            senders: Senders::default(),
             workers,
             sink,
             backlog,
@@ -560,6 +581,7 @@ mod tests {
             offload: Offload::Threads,
             admission: Admission::new(10, 1000),
             readers: ReplicaReaders::default(),
+            senders: Senders::default(),
             workers: Workers::new(&crate::tuning::Tuning::default()),
             sink: Arc::new(Sink::new(
                 backlog.queue(sender),

@@ -4,11 +4,12 @@ use api::{Error, Reason};
 use model::{Command, Consistency, Operation, Refusal, Response, Upkeep, limits};
 use raft::Availability;
 
+use super::at_least::EarlyRead;
 use super::group::{Group, PendingRead, Proposal, Running, Waiter, no_leader};
 use super::output::ApplyJob;
 use super::state::{Turn, Worker};
 use crate::admission::overloaded;
-use crate::operation::Request;
+use crate::operation::{Request, Shortcut};
 
 impl Worker {
     pub(super) fn request(&mut self, request: Request, turn: &mut Turn) {
@@ -30,6 +31,10 @@ impl Worker {
                     request.reply.fail(group.leader(), too_late());
                 } else if is_read_now(&request.operation) {
                     read_now(group, request, turn);
+                } else if let Some(index) = group.sufficient_index(&request) {
+                    turn.touched.insert(request.shard);
+                    let reads = self.early_reads.entry(request.shard).or_default();
+                    reads.push(EarlyRead::new(request, index, turn));
                 } else if group.is_leader() && !self.disks.room.growth && grows(&request.operation)
                 {
                     request.reply.fail(group.leader(), group.no_room());
@@ -64,7 +69,7 @@ impl Worker {
                             .reply
                             .fail(group.leader(), Error::invalid("kind", reason));
                     }
-                    group.take_on(request, turn.now.wall_millis);
+                    group.take_on(request, turn);
                 } else {
                     // The leader may have stopped since the group was quiesced.
                     group.replica.wake();
@@ -110,7 +115,7 @@ fn is_read_now(operation: &Operation) -> bool {
     }
 }
 
-fn read_now(group: &Running, request: Request, turn: &mut Turn) {
+pub(super) fn read_now(group: &Running, request: Request, turn: &mut Turn) {
     let Operation::Read(read) = request.operation else {
         return;
     };
@@ -130,10 +135,12 @@ fn read_now(group: &Running, request: Request, turn: &mut Turn) {
 
 /// This replica does not lead. Forwards the operation to the leader, but only once, or says why
 /// that is not possible.
-fn redirect(group: &Running, request: Request, turn: &mut Turn) {
+fn redirect(group: &Running, mut request: Request, turn: &mut Turn) {
     match group.replica.availability() {
         _ if request.reply.is_cancelled() => request.reply.fail(group.leader(), cancelled()),
         Availability::Leader(leader) if !request.forwarded => {
+            request.shortcut = matches!(request.operation, Operation::Read(_))
+                .then(|| Shortcut::Vouched(group.replica.vouch()));
             turn.outputs.forward.push((group.node_of(leader), request));
         }
         Availability::Leader(leader) => {
@@ -147,7 +154,7 @@ fn redirect(group: &Running, request: Request, turn: &mut Turn) {
 
 impl Running {
     /// Accepts an operation as the leader, or refuses it.
-    fn take_on(&mut self, request: Request, wall_millis: u64) {
+    fn take_on(&mut self, request: Request, turn: &mut Turn) {
         let leader = self.leader();
         let is_round = self.is_quiesced && closes_round(&request.operation);
         self.woken_for_round = is_round.then_some(self.replica.term());
@@ -174,10 +181,23 @@ impl Running {
             deadline_millis: request.deadline_millis,
         };
         let command = match request.operation {
-            Operation::Read(read) => return self.reads.push(PendingRead { read, waiter }),
+            Operation::Read(read) => {
+                let read = PendingRead { read, waiter };
+                if let Some(Shortcut::Vouched(voucher)) = request.shortcut
+                    && let Some(index) = self.replica.vouched_index(voucher)
+                {
+                    let mut reads = vec![read];
+                    if mutant!(VoucherCoversOtherReads) {
+                        reads.append(&mut self.reads);
+                    }
+                    self.confirmed.push_back((index, reads));
+                    return self.serve_confirmed(request.shard, turn);
+                }
+                return self.reads.push(read);
+            }
             Operation::Command(command) => command,
         };
-        if let Err(error) = check_issue_time(&command, wall_millis) {
+        if let Err(error) = check_issue_time(&command, turn.now.wall_millis) {
             return waiter.reply.fail(leader, error);
         }
         self.proposals.push(Proposal {

@@ -7,6 +7,7 @@ use raft::{Fitness, Index, PersistToken, Replica};
 use storage::log::Record;
 
 use super::absences::Absences;
+use super::at_least::EarlyRead;
 use super::clock::WallClock;
 use super::disks::Disks;
 use super::group::{Group, Running};
@@ -32,6 +33,7 @@ pub struct Worker {
     pub(super) last_ticket: u64,
     pub(super) unsynced: VecDeque<Unsynced>,
     pub(super) last_read: u64,
+    pub(super) early_reads: BTreeMap<ShardId, Vec<EarlyRead>>,
     pub(super) next_persist_millis: u64,
     /// The state store was asked to become durable and has not confirmed it yet.
     pub(super) persisting: bool,
@@ -81,6 +83,7 @@ impl Worker {
             last_ticket: 0,
             unsynced: VecDeque::new(),
             last_read: 0,
+            early_reads: BTreeMap::new(),
             next_persist_millis: 0,
             persisting: false,
             disks: Disks::default(),

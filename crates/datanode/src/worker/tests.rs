@@ -10,6 +10,7 @@ mod members;
 mod noticed;
 mod preferred_leader;
 mod quiesced;
+mod shortcuts;
 mod space;
 mod wrong_clock;
 

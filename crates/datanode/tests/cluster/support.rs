@@ -488,6 +488,7 @@ impl Cluster {
                 shard: shard.number,
                 timeout_millis: 5000,
                 forwarded: false,
+                shortcut: None,
                 kind: Some(operation.clone().into()),
             };
             let batch = OperationBatch {

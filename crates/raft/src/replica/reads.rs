@@ -13,13 +13,18 @@
 //!
 //! With a [lease](super::lease) there is no round: the next `effects` call confirms the reads.
 //!
+//! A read that a follower has passed on needs none either, if the two are a quorum. The follower's
+//! [`Voucher`] proves what its echo would: both were in this term after the read began. A later
+//! leader needs the vote of one of them, and a vote raises the term first. So none existed when the
+//! read began, however late the voucher arrives.
+//!
 //! A new leader may not know yet how far its predecessor had committed the log. So it starts no
 //! round before it has committed an entry of its own term (§8), and reads wait until then.
 
 use std::collections::VecDeque;
 
 use super::{Replica, State};
-use crate::{Index, ReadToken, Refusal, ReplicaId};
+use crate::{Index, ReadToken, Refusal, ReplicaId, Voucher};
 
 /// The maximum number of reads that may wait for a leader's first commit.
 const MAX_EARLY: usize = 10_000;
@@ -73,6 +78,29 @@ impl Replica {
         self.unsent = true;
         self.rouse();
         Ok(())
+    }
+
+    /// The voucher for a read that this replica has already received, and passes on to its leader.
+    pub fn vouch(&self) -> Voucher {
+        Voucher {
+            replica: self.id,
+            term: self.hard.term,
+        }
+    }
+
+    /// The index at which this voucher's read, and no other, may be served. `None` if it needs
+    /// [`read_index`](Self::read_index).
+    pub fn vouched_index(&mut self, voucher: Voucher) -> Option<Index> {
+        let first = self.leader_state().ok()?.first;
+        let (committed, members) = (self.log.committed(), self.configurations.latest());
+        let are_quorum = members.is_quorum(|id| id == self.id || id == voucher.replica)
+            || mutant!(LearnerVouches) && !members.is_voter(voucher.replica)
+            || mutant!(AnyVoterVouches) && members.is_voter(voucher.replica);
+        let counts = are_quorum
+            && (voucher.term == self.hard.term || mutant!(VoucherOfAnyTerm))
+            && (committed >= first || mutant!(VoucherBeforeOwnTerm));
+        self.rouse();
+        counts.then_some(committed)
     }
 
     pub(super) fn begin_read_round(&mut self) {

@@ -210,6 +210,7 @@ async fn is_answered(nodes: &ConnectionPool) -> bool {
 async fn an_operation_is_answered_over_the_connection_that_is_made_for_it() {
     let answer = Answer {
         demand: environment::Demand::default(),
+        index: 0,
         leader: None,
         result: Ok(Response::Item(None)),
     };

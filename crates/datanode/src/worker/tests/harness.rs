@@ -18,7 +18,7 @@ use storage::state::{MemoryStore, StateStore};
 use crate::applier::Applier;
 use crate::failure::Failed;
 use crate::operation::tests::Collected;
-use crate::operation::{Reply, Request, ShardResult};
+use crate::operation::{Reply, Request, ShardResult, Shortcut};
 use crate::replica_readers::{self, EventualRead, ReplicaReaders};
 use crate::runtime::raft_entry;
 use crate::tuning::raft_config;
@@ -274,18 +274,28 @@ impl Harness {
 
     /// Submits an operation without running the nodes.
     pub(super) fn queue(&mut self, node: NodeId, operation: Operation) -> u64 {
-        self.request(node, operation, false)
+        self.request(node, operation, false, None)
     }
 
     pub(super) fn ask(&mut self, node: NodeId, operation: Operation) -> u64 {
-        self.request(node, operation, false)
+        self.request(node, operation, false, None)
     }
 
     pub(super) fn ask_forwarded(&mut self, node: NodeId, operation: Operation) -> u64 {
-        self.request(node, operation, true)
+        self.request(node, operation, true, None)
     }
 
-    fn request(&mut self, node: NodeId, operation: Operation, forwarded: bool) -> u64 {
+    pub(super) fn ask_with(&mut self, node: NodeId, read: Operation, shortcut: Shortcut) -> u64 {
+        self.request(node, read, false, Some(shortcut))
+    }
+
+    fn request(
+        &mut self,
+        node: NodeId,
+        operation: Operation,
+        forwarded: bool,
+        shortcut: Option<Shortcut>,
+    ) -> u64 {
         self.asked += 1;
         let operation = issued_as(operation, |request| request.sequence = self.asked);
         let write = operation.is_write();
@@ -296,6 +306,7 @@ impl Harness {
             operation,
             deadline_millis,
             forwarded,
+            shortcut,
             reply,
         };
         self.input(node, Input::Requests(vec![request]));

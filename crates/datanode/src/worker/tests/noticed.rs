@@ -24,6 +24,9 @@ fn what_was_applied_after_the_store_was_made_durable_stays() {
 #[allow(clippy::too_many_lines)] // A list of cases.
 fn each_of_these_tests_fails_with_its_mutant() {
     let cases: &[(Mutant, fn())] = &[
+(Mutant("VoucherCoversOtherReads"), shortcuts::a_late_voucher_serves_no_later_read_at_a_deposed_leader),
+(Mutant("LoggedCountsAsApplied"), shortcuts::a_follower_answers_by_itself_once_it_knows_that_the_index_is_committed),
+(Mutant("OldReplicaHasOwnWrites"), shortcuts::a_follower_with_old_data_does_not_answer_for_any_index),
         (
             Mutant("MembersChangeAfterSplit"),
             members::no_member_changes_during_or_after_a_split,

@@ -78,6 +78,7 @@ impl Direct {
             shard: shard.number,
             timeout_millis: 5_000,
             forwarded: false,
+            shortcut: None,
             kind: Some(operation.into()),
         };
         let batch = OperationBatch {

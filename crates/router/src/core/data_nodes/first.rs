@@ -76,6 +76,7 @@ impl DataNodes {
                     result: Ok(response),
                     leader,
                     demand,
+                    ..
                 })) if !matches!(response, Response::Refused(_)) => {
                     self.learn_from_response(shard, replicas, leader, demand);
                     First::Answered(response)

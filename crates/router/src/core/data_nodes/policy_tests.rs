@@ -78,6 +78,7 @@ impl Script {
             node,
             Outcome::Answer(Answer {
                 demand: environment::Demand::default(),
+                index: 0,
                 leader,
                 result,
             }),
@@ -155,6 +156,7 @@ impl Script {
 fn refusal(reason: Reason, leader: Option<NodeId>) -> Outcome {
     Outcome::Answer(Answer {
         demand: environment::Demand::default(),
+        index: 0,
         leader,
         result: Err(Error::new(reason, "as the node says")),
     })
@@ -163,6 +165,7 @@ fn refusal(reason: Reason, leader: Option<NodeId>) -> Outcome {
 fn answer(response: Response) -> Outcome {
     Outcome::Answer(Answer {
         demand: environment::Demand::default(),
+        index: 0,
         leader: Some(A),
         result: Ok(response),
     })
@@ -731,6 +734,7 @@ fn moved() -> Outcome {
     let (leader, result) = (None, Err(Error::moved(100)));
     Outcome::Answer(Answer {
         demand: environment::Demand::default(),
+        index: 0,
         leader,
         result,
     })
