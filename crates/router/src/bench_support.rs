@@ -11,6 +11,7 @@ use model::{Consistency, Key, NodeId, Operation, Read, ShardId, Table};
 use tokio::time::Instant;
 
 use crate::core::data_nodes::DataNodes;
+use crate::core::data_nodes::choice::Needs;
 use crate::core::directory::{Directory, Snapshot, TableEntry, nodes_of};
 use crate::core::options::Timing;
 pub use crate::work::controller::repair::sample::time_plans;
@@ -65,7 +66,12 @@ impl Routing {
         let consistency = Consistency::strong_if(consistent);
         let key = key.clone();
         let get = Operation::Read(Read::Get { key, consistency });
-        let order = (self.data_nodes).in_order(shard, &placed.nodes, &get, Instant::now());
+        let order = (self.data_nodes).in_order(
+            (shard, &placed.nodes),
+            &get,
+            Needs::AllWrites,
+            Instant::now(),
+        );
         Some(order.first()?.node)
     }
 

@@ -1,7 +1,7 @@
 //! The connection to one data node. A task connects at once, and reconnects with back-off.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::multiplexer::Multiplexer;
@@ -29,6 +29,8 @@ pub(crate) struct Connection {
     node: NodeId,
     pub(crate) multiplexer: Arc<Multiplexer<Operate>>,
     pub(crate) round_trip: RoundTrip,
+    /// A moving average of the times of writes.
+    write_millis: AtomicU64,
     network: Arc<dyn Network>,
     local: LocalNodes,
     /// Set while the node is called directly.
@@ -66,6 +68,7 @@ impl Connection {
             node,
             multiplexer,
             round_trip: RoundTrip::default(),
+            write_millis: AtomicU64::new(0),
             network,
             local,
             direct: ArcSwapOption::empty(),
@@ -85,7 +88,23 @@ impl Connection {
     }
 
     pub(crate) fn is_suspect(&self, now: Instant, patience: Duration) -> bool {
-        self.is_in_doubt.load(Ordering::Relaxed) || self.multiplexer.is_suspect(now, patience)
+        self.is_in_doubt() || self.multiplexer.is_suspect(now, patience)
+    }
+
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        self.is_in_doubt.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn write_time(&self) -> Duration {
+        Duration::from_millis(self.write_millis.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn note_write(&self, took: Duration) {
+        let old = self.write_millis.load(Ordering::Relaxed);
+        let new = (3 * old + took.as_millis() as u64) / 4;
+        if new != old {
+            self.write_millis.store(new, Ordering::Relaxed);
+        }
     }
 
     pub(crate) fn submit(
@@ -151,7 +170,6 @@ impl Connection {
                 failure = carry => failure,
             };
             drop(local);
-            self.round_trip.set(None);
             self.is_in_doubt.store(true, Ordering::Relaxed);
             self.direct.store(None);
             *self.client.lock() = None;
@@ -210,7 +228,7 @@ impl Connection {
             multiplexer.complete(results);
         }));
         let mut outgoing = self.multiplexer.outgoing();
-        self.round_trip.set(Some(Duration::ZERO));
+        self.round_trip.set(Duration::ZERO);
         self.is_in_doubt.store(false, Ordering::Relaxed);
         self.direct
             .store(Some(Arc::new(Direct(Arc::clone(&operations)))));

@@ -28,8 +28,8 @@ impl RoundTrip {
         (micros > 0).then(|| Duration::from_micros(micros))
     }
 
-    pub(crate) fn set(&self, time: Option<Duration>) {
-        let micros = time.map_or(0, |it| (it.as_micros() as u64).max(1));
+    pub(crate) fn set(&self, time: Duration) {
+        let micros = (time.as_micros() as u64).max(1);
         self.0.store(micros, Ordering::Relaxed);
     }
 
@@ -42,8 +42,10 @@ impl RoundTrip {
                 times.truncate(PROBES.1 - 1);
                 times.push_front(sent.elapsed());
             }
-            if times.len() >= PROBES.0 {
-                self.set(times.iter().min().copied());
+            if times.len() >= PROBES.0
+                && let Some(&least) = times.iter().min()
+            {
+                self.set(least);
             }
             sleep(pause).await;
             pause = PAUSES.1.min(pause * 2);

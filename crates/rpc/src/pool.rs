@@ -24,14 +24,23 @@ pub struct Standing {
     pub is_suspect: bool,
     /// It is called directly.
     pub is_local: bool,
-    /// See [`ConnectionPool::round_trip`].
+    /// The last known [round trip](ConnectionPool::round_trip).
     pub round_trip: Option<Duration>,
+    /// How long its recent writes have taken.
+    pub write_time: Duration,
 }
 
 impl Standing {
     /// Whether the node is known to be [`DISTANT`].
     pub fn is_distant(&self) -> bool {
         self.round_trip >= Some(DISTANT)
+    }
+
+    /// The round trip to a distant node, and zero for any other.
+    pub fn distance(&self) -> Duration {
+        self.round_trip
+            .filter(|_| self.is_distant())
+            .unwrap_or_default()
     }
 }
 
@@ -159,7 +168,19 @@ impl ConnectionPool {
 
     /// The least recent round trip to a node. `None` without a connection, and in its first moments.
     pub fn round_trip(&self, node: NodeId) -> Option<Duration> {
-        self.connections.load().get(&node)?.round_trip.get()
+        self.connections
+            .load()
+            .get(&node)
+            .filter(|it| !it.is_in_doubt())?
+            .round_trip
+            .get()
+    }
+
+    /// Records how long a node has needed to answer a write.
+    pub fn note_write(&self, node: NodeId, took: Duration) {
+        if let Some(connection) = self.connections.load().get(&node) {
+            connection.note_write(took);
+        }
     }
 
     /// What is known of each of these nodes.
@@ -177,6 +198,7 @@ impl ConnectionPool {
                 is_suspect: connection.is_none_or(|it| it.is_suspect(now, patience)),
                 is_local: connection.is_some_and(|it| it.is_direct()),
                 round_trip: connection.and_then(|it| it.round_trip.get()),
+                write_time: connection.map_or(Duration::ZERO, |it| it.write_time()),
             }
         })
     }

@@ -839,6 +839,30 @@ catalogue! {
         needs: "a scan after a write to another shard, and a follower that is cut off",
         caught_by: Test("datanode"),
     }
+    MissingIndexIgnored "missing-index-ignored" {
+        mistake: "A router ignores that the answer to a write has named no index.",
+        violates: "a client reads its own writes through its router",
+        needs: "an older leader, and a near follower that lags",
+        caught_by: Test("router"),
+    }
+    ParentCountsAsUnwritten "parent-counts-as-unwritten" {
+        mistake: "A router that has written to a child lets any replica of the parent answer.",
+        violates: "a client reads its own writes through its router",
+        needs: "a change of the record during a split, and a near follower that lags",
+        caught_by: Test("router"),
+    }
+    DistanceIgnored "distance-ignored" {
+        mistake: "A router asks distant replicas as readily as near ones.",
+        violates: "an operation takes no more round trips than it needs",
+        needs: "regions",
+        caught_by: Ci("round-trips", "round-trips"),
+    }
+    SlowWritesRepeated "slow-writes-repeated" {
+        mistake: "A router repeats a write after half a second, however slow the link is.",
+        violates: "a write crosses each link once",
+        needs: "large writes over a slow link",
+        caught_by: Ci("full-link", "sent-once"),
+    }
     PagesWithoutOwnWrites "pages-without-own-writes" {
         mistake: "A router remembers its writes for reads of single items only.",
         violates: "a client finds its own writes in pages from its router",

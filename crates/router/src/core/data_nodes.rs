@@ -2,7 +2,7 @@
 //!
 //! [`policy`] decides, as a pure state machine: its inputs are outcomes and the time, its output is
 //! the next step. [`run`] executes the steps through the [connection pool](ConnectionPool).
-//! [`first`] makes the first attempt, for several operations at once.
+//! [`first`] makes the first attempt, for several operations at once. [`choice`] orders the replicas.
 //! [`leaders`] remembers the last known leader of each shard. [`changes`] learns which shards have
 //! new changes.
 //!
@@ -28,19 +28,24 @@
 //! too.
 
 pub(crate) mod changes;
+pub(crate) mod choice;
 pub(crate) mod describe;
 pub(crate) mod first;
 pub(crate) mod leaders;
 pub(crate) mod policy;
 pub(crate) mod replicas;
 pub(crate) mod run;
+pub(crate) mod written;
 
 use api::{Error, Reason};
 use environment::Scheduler;
-use model::NodeId;
+use model::{NodeId, ShardId};
+use parking_lot::Mutex;
 use rpc::ConnectionPool;
+use tokio::time::Instant;
 
 use crate::core::options::Timing;
+use crate::core::recent::Recent;
 use leaders::Leaders;
 
 /// Sends operations to data nodes.
@@ -48,6 +53,9 @@ use leaders::Leaders;
 pub(crate) struct DataNodes {
     pub(crate) pool: ConnectionPool,
     pub(crate) leaders: Leaders,
+    written: written::Written,
+    /// The shards whose consistent reads go straight to the leader for a while.
+    direct_until: Mutex<Recent<ShardId, Instant>>,
     watches: changes::Watches,
     scheduler: Scheduler,
     timing: Timing,
@@ -59,6 +67,8 @@ impl DataNodes {
         Self {
             pool,
             leaders: Leaders::default(),
+            written: written::Written::default(),
+            direct_until: Mutex::new(Recent::new(4096)),
             watches: changes::Watches::default(),
             scheduler,
             timing: timing.clone(),

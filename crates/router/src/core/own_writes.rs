@@ -10,6 +10,9 @@
 //! | a global index, if the router [waits for indexes](crate::core::fresh_index) | this router has written to its table within that time |
 //!
 //! If there is no leader, the eventual answer stands. Other routers don't know these writes.
+//!
+//! If the shard has a distant replica, a near one answers the first two kinds of reads, as soon as
+//! it has [the entries of these writes](crate::core::data_nodes::written).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,7 +23,7 @@ use parking_lot::Mutex;
 
 /// How long a write is remembered. By default, a replica that is cut off from its leader answers
 /// for 3 s.
-const MEMORY_MILLIS: u64 = 4000;
+pub(crate) const MEMORY_MILLIS: u64 = 4000;
 /// The default number of places for writes: more than there are writes within [`MEMORY_MILLIS`].
 /// Different items can share a place, which only causes unnecessary consistent reads.
 pub(crate) const PLACES: usize = 1 << 19;

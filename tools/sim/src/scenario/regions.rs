@@ -52,7 +52,11 @@ pub(super) fn region_pulses() -> Scenario {
     let about = "clients read their own writes in their region, while shards split and a node lags";
     let mut scenario = spread("region-pulses", about, splits::calm_splits());
     scenario.workload.longest_write = None;
-    scenario.faults = vec![(Kind::StallConnections, 3), (Kind::SlowApply, 1)];
+    scenario.faults = vec![
+        (Kind::StallConnections, 3),
+        (Kind::SlowApply, 1),
+        (Kind::DoubleRequests, 1),
+    ];
     scenario.seconds = 30;
     scenario
 }

@@ -11,6 +11,7 @@ use model::{
 use tokio::time::Instant;
 
 use super::Admin;
+use crate::core::data_nodes::choice::Needs;
 use crate::core::data_nodes::policy::AfterSplit;
 use crate::core::data_nodes::run::{End, Request, Reread};
 use crate::core::data_nodes::unexpected_response;
@@ -123,6 +124,7 @@ impl Admin {
             replicas: &placed.nodes,
             operation,
             deadline,
+            needs: Needs::AllWrites,
             split: AfterSplit::default(),
         };
         match self

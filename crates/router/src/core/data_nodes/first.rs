@@ -5,15 +5,16 @@
 //! [resumes](DataNodes::resume) under its own [policy](super::policy), which takes this attempt for
 //! its first one.
 
+use std::time::Duration;
+
+use api::internal::{self, operation::Shortcut};
 use model::{NodeId, Operation, Response, ShardId};
 use rpc::{Answer, Few, NotSent, Outcome, Standing, Waiting};
-use smallvec::SmallVec;
 use tokio::time::{Instant, timeout_at};
 
 use super::DataNodes;
-
-/// The replicas of a shard, most preferred first.
-pub(crate) type Order = SmallVec<[Standing; 5]>;
+use super::choice::{Needs, Order};
+use super::policy::Kind;
 
 /// What the first attempt has achieved for an operation.
 pub(crate) enum First {
@@ -27,6 +28,8 @@ pub(crate) struct Begun {
     pub(super) at: Instant,
     /// The attempt has gone to the first of these.
     pub(super) order: Order,
+    /// The size of all commands that were sent together.
+    pub(super) bytes: usize,
     pub(super) attempt: Attempt,
 }
 
@@ -41,27 +44,47 @@ impl From<Result<Waiting, NotSent>> for Attempt {
     }
 }
 
+fn is_success(response: &Response) -> bool {
+    !matches!(response, Response::Refused(_))
+}
+
+pub(super) fn command_bytes(operation: &Operation) -> usize {
+    match operation {
+        Operation::Command(command) => command.bytes().len(),
+        Operation::Read(_) => 0,
+    }
+}
+
 impl DataNodes {
-    /// Sends operations of the same [kind](super::policy::Kind) to the most preferred replica. Waits
+    /// Sends operations of the same [`Kind`] to the most preferred replica. Waits
     /// until all have succeeded, one has not, or a policy would ask the next replica.
     pub(crate) async fn try_first(
         &self,
-        shard: ShardId,
-        replicas: &[NodeId],
+        place @ (shard, _): (ShardId, &[NodeId]),
         operations: &[Operation],
+        needs: Needs,
         deadline: Instant,
     ) -> Few<First> {
         let (at, Some(sample)) = (Instant::now(), operations.first()) else {
             return Few::new();
         };
-        let order = self.in_order(shard, replicas, sample, at);
+        let order = self.in_order(place, sample, needs, at);
         let hopeful = order.first().filter(|it| !it.is_suspect && at < deadline);
         let Some(&Standing { node, .. }) = hopeful else {
             return operations.iter().map(|_| First::Open(None)).collect();
         };
-        let messages = operations.iter().map(|it| self.message(shard, it));
+        let mut shortcut = None;
+        if needs == Needs::OwnWrites && order.iter().any(Standing::is_distant) {
+            shortcut = self.written.index(shard, at).map(Shortcut::AtLeast);
+        }
+        let messages = operations.iter().map(|it| internal::Operation {
+            shortcut,
+            ..self.message(shard, it)
+        });
         let submitted = self.pool.submit_all(node, messages.collect(), deadline);
-        let mut until = Some(deadline.min(at + self.attempt_timeout(sample)));
+        let bytes = operations.iter().map(command_bytes).sum();
+        let limits = self.limits(&order, (sample, bytes), deadline - at);
+        let mut until = Some(at + limits.next_attempt(Duration::ZERO, limits.attempt_timeout));
         let mut firsts = Few::with_capacity(operations.len());
         for submitted in submitted {
             let mut attempt = Attempt::from(submitted);
@@ -71,23 +94,31 @@ impl DataNodes {
             {
                 attempt = Attempt::Ended(outcome);
             }
+            if let Attempt::Ended(Outcome::Answer(answer)) = &attempt
+                && answer.result.as_ref().is_ok_and(is_success)
+            {
+                self.learn_from_response(place, sample, (node, at), answer);
+            }
             firsts.push(match attempt {
                 Attempt::Ended(Outcome::Answer(Answer {
                     result: Ok(response),
-                    leader,
-                    demand,
                     ..
-                })) if !matches!(response, Response::Refused(_)) => {
-                    self.learn_from_response(shard, replicas, leader, demand);
-                    First::Answered(response)
-                }
+                })) if is_success(&response) => First::Answered(response),
                 _ if mutant!(FirstAttemptForgotten) => First::Open(None),
                 attempt => {
                     until = None;
                     let order = order.clone();
-                    First::Open(Some(Box::new(Begun { at, order, attempt })))
+                    First::Open(Some(Box::new(Begun {
+                        at,
+                        order,
+                        bytes,
+                        attempt,
+                    })))
                 }
             });
+        }
+        if until.is_none() && Kind::from(sample) == Kind::ConsistentRead {
+            self.note_failed_read(shard, &order);
         }
         firsts
     }
@@ -97,7 +128,6 @@ impl DataNodes {
 mod tests {
     use std::collections::VecDeque;
     use std::sync::Arc;
-    use std::time::Duration;
 
     use api::internal::PeerFrame;
     use api::{Error, Reason, convert};
@@ -170,13 +200,16 @@ mod tests {
             Operation::from(Command::Write { request, write })
         };
         let (writes, mut results) = (["a", "b", "c"].map(write), Vec::new());
-        let firsts = nodes.try_first(shard, &[NODE], &writes, deadline).await;
+        let firsts = nodes
+            .try_first((shard, &[NODE]), &writes, Needs::AllWrites, deadline)
+            .await;
         for (first, operation) in firsts.into_iter().zip(writes) {
             let request = Request {
                 shard,
                 replicas: &[NODE],
                 operation,
                 deadline,
+                needs: Needs::AllWrites,
                 split: AfterSplit::default(),
             };
             let end = match first {

@@ -1,9 +1,9 @@
 //! Decides what to do next for a request, as a pure state machine.
 //!
 //! [`Policy::step`] gets an [`Event`] and the time since the request began, and returns one
-//! [`Step`]. It asks the replicas one after the other, in *rounds*. The order is: the remembered
-//! leader, the leader that an answer names, the others in random order, the replicas that seem
-//! unreachable. After a round without success it evaluates all answers:
+//! [`Step`]. It asks the replicas one after the other, in *rounds*. It follows the
+//! [given order](super::choice), except that a leader which an answer names comes next.
+//! After a round without success it evaluates all answers:
 //!
 //! | the replicas' answers | next step |
 //! |---|---|
@@ -93,12 +93,22 @@ pub(crate) struct Limits {
     pub(crate) deadline: Duration,
     /// How long to wait for the first attempt before the router also asks another replica. Doubles.
     pub(crate) attempt_timeout: Duration,
+    /// A write that is expected to be slow gets this long instead, or half of the time left.
+    pub(crate) write_wait: Duration,
     /// Pause before a new round: initial and maximum.
     pub(crate) backoff: (Duration, Duration),
     /// How long to retry while no replica can be reached.
     pub(crate) unreachable_patience: Duration,
     /// A healthy replica may work on the request for seconds.
     pub(crate) may_take_long: bool,
+}
+
+impl Limits {
+    /// When to ask another replica as well, after an attempt that begins `now`.
+    pub(super) fn next_attempt(&self, now: Duration, patience: Duration) -> Duration {
+        let extended = self.write_wait.min(self.deadline.saturating_sub(now) / 2);
+        self.deadline.min(now + patience.max(extended))
+    }
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -423,7 +433,7 @@ impl Policy {
             // quickly.
             patience /= 4;
         }
-        self.wake_at = (now + patience).min(self.limits.deadline);
+        self.wake_at = self.limits.next_attempt(now, patience);
     }
 
     /// The replica with the newest data among those that are behind.

@@ -23,6 +23,7 @@ fn limits() -> Limits {
     Limits {
         deadline: millis(5000),
         attempt_timeout: millis(1000),
+        write_wait: Duration::ZERO,
         backoff: (millis(10), millis(200)),
         unreachable_patience: millis(1000),
         may_take_long: false,
@@ -816,4 +817,25 @@ fn a_slow_search_is_awaited_and_only_repeated_where_it_was_lost() {
         let script = script.lost(B).at(4520).time_up().waits(4560);
         script.at(4560).time_up().sends(B, 5000).succeeds(A).done();
     }
+}
+
+#[test]
+fn a_slow_write_gets_up_to_half_of_the_time_left_unless_its_connection_breaks() {
+    let begin = || {
+        let limits = Limits {
+            write_wait: millis(2200),
+            ..limits()
+        };
+        let mut policy = Policy::new(Write, limits, [(A, false), (B, false), (C, false)]);
+        let step = policy.step(Duration::ZERO, Event::Begin);
+        Script {
+            policy,
+            now: 0,
+            step,
+        }
+        .sends(A, 2200)
+    };
+    let second = begin().at(2200).time_up().sends(B, 3600);
+    second.at(3600).time_up().sends(C, 4600);
+    begin().at(100).lost(A).sends(B, 2300);
 }

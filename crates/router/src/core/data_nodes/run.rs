@@ -5,26 +5,23 @@ use std::time::Duration;
 
 use api::Error;
 use api::internal;
-use environment::Demand;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use model::{NodeId, Operation, Read, Response, ShardId};
-use rand::seq::SliceRandom as _;
+use model::{NodeId, Operation, Response, ShardId};
 use tokio::time::{Instant, sleep_until};
 
 use super::DataNodes;
-use super::first::{Attempt, Begun, First, Order};
+use super::choice::Needs;
+use super::first::{Attempt, Begun, First, command_bytes};
 use super::policy::{AfterSplit, Event, Kind, Limits, Policy, Step};
-use rpc::Outcome;
-
-/// Pause between two rounds over a shard's replicas: initial and maximum.
-const ROUND_BACKOFF: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
+use rpc::{Answer, Outcome};
 
 #[derive(Debug)]
 pub(crate) struct Request<'a> {
     pub(crate) shard: ShardId,
     pub(crate) replicas: &'a [NodeId],
     pub(crate) operation: Operation,
+    pub(crate) needs: Needs,
     pub(crate) deadline: Instant,
     pub(crate) split: AfterSplit,
 }
@@ -33,15 +30,6 @@ impl Request<'_> {
     pub(crate) fn kind(&self) -> Kind {
         Kind::from(&self.operation)
     }
-}
-
-fn may_take_long(operation: &Operation) -> bool {
-    matches!(operation, Operation::Read(Read::Search { .. }))
-}
-
-/// A search is not, because a further replica may have to build its codes for it.
-fn is_quick_anywhere(operation: &Operation) -> bool {
-    Kind::from(operation) == Kind::EventualRead && !may_take_long(operation)
 }
 
 /// The result of reading the table's record again.
@@ -86,22 +74,25 @@ impl DataNodes {
     {
         if begun.is_none() {
             let (shard, operations) = (request.shard, std::slice::from_ref(&request.operation));
-            let first = self.try_first(shard, request.replicas, operations, request.deadline);
+            let first = self.try_first(
+                (shard, request.replicas),
+                operations,
+                request.needs,
+                request.deadline,
+            );
             match first.await.pop() {
                 Some(First::Answered(response)) => return End::Answer(Ok(response)),
                 Some(First::Open(open)) => begun = open,
                 None => {}
             }
         }
-        let start = begun.as_ref().map_or_else(Instant::now, |it| it.at);
-        let limits = self.limits(&request, start);
-        Box::pin(self.run_within(limits, begun, request, reread)).await
+        Box::pin(self.run_within(self.timing.unreachable_patience, begun, request, reread)).await
     }
 
-    /// The same with other timeouts.
+    /// The same with another [`Limits::unreachable_patience`].
     pub(crate) async fn run_within<F>(
         &self,
-        limits: Limits,
+        unreachable_patience: Duration,
         begun: Option<Box<Begun>>,
         request: Request<'_>,
         reread: impl Fn() -> F,
@@ -109,12 +100,22 @@ impl DataNodes {
     where
         F: Future<Output = Reread>,
     {
-        let (start, order, mut first) = if let Some(begun) = begun {
-            (begun.at, begun.order, Some(begun.attempt))
+        let (start, order, bytes, mut first) = if let Some(begun) = begun {
+            (begun.at, begun.order, begun.bytes, Some(begun.attempt))
         } else {
             let now = Instant::now();
-            let order = self.in_order(request.shard, request.replicas, &request.operation, now);
-            (now, order, None)
+            let order = self.in_order(
+                (request.shard, request.replicas),
+                &request.operation,
+                request.needs,
+                now,
+            );
+            (now, order, command_bytes(&request.operation), None)
+        };
+        let time = request.deadline.saturating_duration_since(start);
+        let limits = Limits {
+            unreachable_patience,
+            ..self.limits(&order, (&request.operation, bytes), time)
         };
         let replicas = order.iter().map(|it| (it.node, it.is_suspect));
         let mut policy = Policy::new(request.kind(), limits, replicas);
@@ -150,11 +151,11 @@ impl DataNodes {
                     match first.take().unwrap_or_else(submit) {
                         Attempt::Running(outcome) => {
                             asked = Some(node);
-                            attempts.push(async move { (node, outcome.await) });
+                            attempts.push(async move { (node, start + now, outcome.await) });
                             alarm.as_mut().reset(start + until);
                         }
                         Attempt::Ended(outcome) => {
-                            self.learn(&request, node, &outcome);
+                            self.learn(&request, (node, start + now), &outcome);
                             event = Event::Ended(node, outcome);
                             continue;
                         }
@@ -164,8 +165,8 @@ impl DataNodes {
             }
             event = tokio::select! {
                 biased;
-                Some((node, outcome)) = attempts.next() => {
-                    self.learn(&request, node, &outcome);
+                Some((node, sent, outcome)) = attempts.next() => {
+                    self.learn(&request, (node, sent), &outcome);
                     Event::Ended(node, outcome)
                 }
                 () = &mut alarm => {
@@ -176,52 +177,6 @@ impl DataNodes {
                 }
             };
         }
-    }
-
-    pub(crate) fn limits(&self, request: &Request<'_>, begin: Instant) -> Limits {
-        Limits {
-            deadline: request.deadline.saturating_duration_since(begin),
-            attempt_timeout: self.attempt_timeout(&request.operation),
-            backoff: ROUND_BACKOFF,
-            unreachable_patience: self.timing.unreachable_patience,
-            may_take_long: may_take_long(&request.operation),
-        }
-    }
-
-    pub(super) fn attempt_timeout(&self, operation: &Operation) -> Duration {
-        if is_quick_anywhere(operation) {
-            self.timing.eventual_attempt_timeout
-        } else {
-            self.timing.attempt_timeout
-        }
-    }
-
-    /// The order in which to ask the replicas: the leader first if it is needed and known, then the
-    /// others in random order. An eventual read begins with the replicas in this process, and among
-    /// them with the leader, whose data is newest. Replicas that seem to be unreachable come last.
-    pub(crate) fn in_order(
-        &self,
-        shard: ShardId,
-        replicas: &[NodeId],
-        operation: &Operation,
-        now: Instant,
-    ) -> Order {
-        // If another replica can answer as well, a silent node moves to the end sooner.
-        let patience = if is_quick_anywhere(operation) {
-            self.timing.eventual_attempt_timeout / 2
-        } else {
-            self.timing.connections.patience
-        };
-        let mut order: Order = self.pool.standings(replicas, now, patience).collect();
-        order.shuffle(&mut rand::rng());
-        let leader = self.leaders.get(shard);
-        let is_eventual = Kind::from(operation) == Kind::EventualRead;
-        order.sort_by_key(|it| {
-            let is_near = is_eventual && it.is_local;
-            let leads = Some(it.node) == leader && (is_near || !is_eventual);
-            (it.is_suspect, !is_near, !leads)
-        });
-        order
     }
 
     fn submit(&self, node: NodeId, request: &Request<'_>, even_if_behind: bool) -> Attempt {
@@ -243,12 +198,12 @@ impl DataNodes {
         }
     }
 
-    /// Updates the remembered leader and the scheduler from an attempt's outcome.
-    fn learn(&self, request: &Request<'_>, node: NodeId, outcome: &Outcome) {
+    /// Updates what the router knows from the outcome of an attempt that was sent at this time.
+    fn learn(&self, request: &Request<'_>, (node, sent): (NodeId, Instant), outcome: &Outcome) {
         if let Outcome::Answer(answer) = outcome {
             if answer.result.is_ok() {
-                let (shard, replicas) = (request.shard, request.replicas);
-                return self.learn_from_response(shard, replicas, answer.leader, answer.demand);
+                let place = (request.shard, request.replicas);
+                return self.learn_from_response(place, &request.operation, (node, sent), answer);
             }
             // A replica that refuses may also be wrong about the leader, so its hint does not count.
             self.scheduler.hear_answer(answer.demand);
@@ -258,14 +213,19 @@ impl DataNodes {
 
     pub(super) fn learn_from_response(
         &self,
-        shard: ShardId,
-        replicas: &[NodeId],
-        leader: Option<NodeId>,
-        demand: Demand,
+        (shard, replicas): (ShardId, &[NodeId]),
+        operation: &Operation,
+        (node, sent): (NodeId, Instant),
+        answer: &Answer,
     ) {
-        self.scheduler.hear_answer(demand);
-        if let Some(leader) = leader.filter(|leader| replicas.contains(leader)) {
+        self.scheduler.hear_answer(answer.demand);
+        if let Some(leader) = answer.leader.filter(|leader| replicas.contains(leader)) {
             self.leaders.remember(shard, leader);
+        }
+        if let Operation::Command(_) = operation {
+            let now = Instant::now();
+            self.written.add(shard, answer.index, now);
+            self.pool.note_write(node, now - sent);
         }
     }
 }

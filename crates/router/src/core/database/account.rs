@@ -34,6 +34,7 @@ pub(super) use self::turn::Effort;
 use super::Database;
 use super::call::{Call, PAUSE};
 use crate::core::access::limits::{Use, write_units};
+use crate::core::data_nodes::choice::Needs;
 use crate::core::data_nodes::unexpected_response;
 use crate::core::directory::TableEntry;
 use crate::core::transaction::read::bytes_read;
@@ -42,12 +43,18 @@ use crate::core::transaction::read::bytes_read;
 #[derive(Clone, Copy)]
 pub(super) struct Pass {
     deadline: Instant,
+    needs: Needs,
 }
 
 impl Pass {
     /// For small reads that cost the client nothing, and for the router's own work.
     pub(super) fn free(deadline: Instant) -> Self {
-        Self { deadline }
+        let needs = Needs::AllWrites;
+        Self { deadline, needs }
+    }
+
+    pub(super) fn needs(self) -> Needs {
+        self.needs
     }
 
     pub(super) fn deadline(self) -> Instant {
@@ -56,7 +63,7 @@ impl Pass {
 
     pub(super) fn until(self, deadline: Instant) -> Self {
         let deadline = deadline.min(self.deadline);
-        Self { deadline }
+        Self { deadline, ..self }
     }
 
     /// For a consistent read in place of an eventual one. If the shard has no leader, there must be
@@ -64,6 +71,14 @@ impl Pass {
     pub(super) fn shortened(self) -> Self {
         let left = self.deadline.saturating_duration_since(Instant::now());
         self.until(self.deadline - left / 5)
+    }
+
+    /// The same if any replica will do that has this router's writes to the shard.
+    pub(super) fn for_own_writes(self) -> Self {
+        Self {
+            needs: Needs::OwnWrites,
+            ..self.shortened()
+        }
     }
 }
 

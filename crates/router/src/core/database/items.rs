@@ -90,7 +90,7 @@ impl Database {
             }
         }
         if !outdated.is_empty() {
-            let newer = self.read_items(&outdated, Consistency::Strong, pass.shortened());
+            let newer = self.read_items(&outdated, Consistency::Strong, pass.for_own_writes());
             for (item, newer) in items.drain(..).zip(Box::pin(newer).await) {
                 if let Ok((newer, _)) = newer {
                     *item = newer;

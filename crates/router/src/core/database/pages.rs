@@ -155,7 +155,7 @@ impl Database {
             };
             if self.own_writes.touch(id, scan.partition.as_ref()) {
                 let scan = scan.clone();
-                let scan = self.scan_as(table, scan, Consistency::Strong, pass.shortened());
+                let scan = self.scan_as(table, scan, Consistency::Strong, pass.for_own_writes());
                 if let Ok(page) = scan.await {
                     return Ok(page);
                 }

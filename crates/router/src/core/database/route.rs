@@ -97,9 +97,12 @@ impl Database {
         let found = found.filter(|(_, row)| hashes.iter().all(|&it| row.range.contains(it)));
         let mut firsts = Few::new();
         if let Some((shard, row)) = found {
-            let first = self
-                .data_nodes
-                .try_first(shard, &row.nodes, operations, pass.deadline());
+            let first = self.data_nodes.try_first(
+                (shard, &row.nodes),
+                operations,
+                pass.needs(),
+                pass.deadline(),
+            );
             firsts = first.await;
         }
         let (mut firsts, mut results, mut alone) = (firsts.into_iter(), Few::new(), Vec::new());
@@ -181,6 +184,7 @@ impl Database {
                 },
                 replicas: &row.nodes,
                 operation,
+                needs: pass.needs(),
                 deadline,
                 split,
             };

@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::describe::{ReplicaReport, TableReport, Verification, describe};
 use crate::core::admin::Admin;
+use crate::core::data_nodes::choice::Needs;
 use crate::core::data_nodes::policy::AfterSplit;
 use crate::core::data_nodes::run::{End, Request, Reread};
 
@@ -135,6 +136,7 @@ async fn checkpoint(
         replicas: &placed.nodes,
         operation: Command::Checkpoint { verify_id }.into(),
         deadline: deadline.min(Instant::now() + CHECKPOINT_TIMEOUT),
+        needs: Needs::AllWrites,
         split: AfterSplit::default(),
     };
     match admin.data_nodes.run(request, async || Reread::Same).await {

@@ -16,6 +16,7 @@ use super::Transactions;
 use super::deleted::Standing;
 use super::plan::Group;
 use crate::core::admin::shards::moved;
+use crate::core::data_nodes::choice::Needs;
 use crate::core::data_nodes::policy::AfterSplit;
 use crate::core::data_nodes::run::{End, Request, Reread};
 use crate::core::directory::{being_deleted, not_found};
@@ -74,6 +75,7 @@ impl Transactions {
             replicas: &row.nodes,
             operation: operation.into(),
             deadline,
+            needs: Needs::AllWrites,
             split: AfterSplit {
                 is_unlisted: table.is_unlisted(number),
                 is_in_doubt: false,

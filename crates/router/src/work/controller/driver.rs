@@ -17,7 +17,8 @@ use tracing::{debug, info, warn};
 use super::machine::{Controller, Effect, Event, Known, Patience};
 use super::{features, index_marks, relist, repair, splits};
 use crate::core::background::report;
-use crate::core::data_nodes::policy::{AfterSplit, Limits};
+use crate::core::data_nodes::choice::Needs;
+use crate::core::data_nodes::policy::AfterSplit;
 use crate::core::data_nodes::run::{End, Request, Reread};
 use crate::core::database::Database;
 use crate::core::directory::TableEntry;
@@ -273,6 +274,7 @@ impl Hands {
             replicas: &placed.nodes,
             operation: Command::Seal.into(),
             deadline: Instant::now() + self.database.options.timing.seal_timeout,
+            needs: Needs::AllWrites,
             split: AfterSplit::default(),
         };
         // If one of the nodes has destroyed its replica, the others may be no majority. Stop here,
@@ -281,15 +283,11 @@ impl Hands {
             let error = api::Error::new(Reason::ShardNotHosted, "destroyed already");
             Reread::Gone(error)
         };
-        let limits = Limits {
-            // Don't wait for an unreachable shard: the state machine tries again later.
-            unreachable_patience: Duration::ZERO,
-            ..self.database.data_nodes.limits(&request, Instant::now())
-        };
+        // Don't wait for an unreachable shard: the state machine tries again later.
         let sealed = self
             .database
             .data_nodes
-            .run_within(limits, None, request, destroyed);
+            .run_within(Duration::ZERO, None, request, destroyed);
         match sealed.await {
             End::Answer(Ok(_)) => true,
             // The children serve. Once they are listed, the deletion begins again and seals them.
