@@ -22,7 +22,7 @@ use model::limits::MAX_CLOCK_AHEAD_MILLIS;
 /// old. Each further retry adds four times as much, because clocks that are ahead keep writing the
 /// item.
 const FIRST_MARGIN_MILLIS: u64 = 2;
-/// The maximum value added for a retry, in milliseconds.
+/// The maximum value added for a retry and for distance together, in milliseconds.
 const MAX_MARGIN_MILLIS: u64 = 512;
 
 /// Draws timestamps. The caller passes in the wall clock's time.
@@ -41,18 +41,36 @@ impl Clock {
     /// behind them. `retries` counts the earlier attempts at the same transaction that failed with
     /// too old a timestamp. Each retry gets a timestamp further ahead of the wall clock.
     pub fn draw(&mut self, wall_millis: u64, retries: u32) -> Timestamp {
-        let margin = match retries {
-            0 => 0,
-            n => FIRST_MARGIN_MILLIS.saturating_mul(4u64.saturating_pow(n - 1)),
-        };
         if self.last >= bound(wall_millis) {
             // The wall clock was far ahead and has been corrected. Shards would refuse timestamps
             // that continue from the old value.
             self.last = Timestamp::ZERO;
         }
-        let ahead = wall_millis.saturating_add(margin.min(MAX_MARGIN_MILLIS));
+        let ahead = wall_millis.saturating_add(margin(retries));
         self.last = Timestamp::from_millis(ahead).max(self.last.next());
         self.last
+    }
+
+    /// Like [`draw`](Self::draw), but ahead by the round trip to a distant shard. Otherwise the
+    /// timestamp would arrive older than each delete that the shard has applied meanwhile.
+    ///
+    /// Also returns that lead in milliseconds. The caller must not commit before it has passed, and
+    /// later transactions don't inherit it. Otherwise a restore could have a later write without
+    /// the transaction, even with exact clocks.
+    pub fn draw_ahead(
+        &mut self,
+        wall_millis: u64,
+        retries: u32,
+        round_trip_millis: u64,
+    ) -> (Timestamp, u64) {
+        let margin = margin(retries);
+        let lead = round_trip_millis.min(MAX_MARGIN_MILLIS - margin);
+        let ahead = Timestamp::from_millis(wall_millis.saturating_add(margin + lead));
+        let timestamp = self.draw(wall_millis, retries).max(ahead);
+        if mutant!(LeadStaysInClock) {
+            self.last = timestamp;
+        }
+        (timestamp, lead)
     }
 
     /// Advances the clock past a timestamp that was seen on an item.
@@ -61,6 +79,14 @@ impl Clock {
             self.last = self.last.max(seen);
         }
     }
+}
+
+fn margin(retries: u32) -> u64 {
+    let grown = |n| FIRST_MARGIN_MILLIS.saturating_mul(4u64.saturating_pow(n));
+    retries
+        .checked_sub(1)
+        .map_or(0, grown)
+        .min(MAX_MARGIN_MILLIS)
 }
 
 /// The timestamp from which on shards refuse timestamps as too far ahead.
@@ -92,6 +118,26 @@ mod tests {
     fn the_margin_grows_with_the_retries_up_to_a_bound() {
         let drawn = [0, 1, 2, 3, 4, 5, 6, u32::MAX].map(|n| Clock::new().draw(1000, n).millis());
         assert_eq!(drawn, [1000, 1002, 1008, 1032, 1128, 1512, 1512, 1512]);
+    }
+
+    #[test]
+    fn a_lead_is_limited_and_not_inherited() {
+        let mut clock = Clock::new();
+        let drawn = [(0, 60), (0, 0), (2, 60), (4, 900)].map(|(retries, round_trip)| {
+            let (timestamp, lead) = clock.draw_ahead(1000, retries, round_trip);
+            (timestamp.millis(), lead)
+        });
+        assert_eq!(drawn, [(1060, 60), (1000, 0), (1068, 60), (1512, 384)]);
+    }
+
+    #[cfg(feature = "mutants")]
+    #[test]
+    fn the_mutant_is_noticed() {
+        let test = a_lead_is_limited_and_not_inherited;
+        assert!(mutants::is_noticed(
+            mutants::Mutant("LeadStaysInClock"),
+            test
+        ));
     }
 
     #[test]

@@ -1279,6 +1279,24 @@ catalogue! {
         needs: "a coordination store that is restored minutes after a transaction was half applied",
         caught_by: Test("txn"),
     }
+    TimestampWithoutLead "timestamp-without-lead" {
+        mistake: "A timestamp for a distant shard is drawn like one for a near shard.",
+        violates: "an operation takes no more round trips than it needs",
+        needs: "transactions on new items beside deletes in a distant shard",
+        caught_by: Ci("round-trips", "round-trips"),
+    }
+    LeadStaysInClock "lead-stays-in-clock" {
+        mistake: "Later transactions inherit the lead of a timestamp for a distant shard.",
+        violates: "with exact clocks, a restore has no later write without an earlier transaction",
+        needs: "a near transaction right after a distant one",
+        caught_by: Test("txn"),
+    }
+    CommitBeforeTimestamp "commit-before-timestamp" {
+        mistake: "A transaction commits before the lead of its timestamp has passed.",
+        violates: "with exact clocks, a restore has no later write without an earlier transaction",
+        needs: "a leader that is nearer than the router believes",
+        caught_by: Test("router"),
+    }
     SecondRoundSkipped "second-round-skipped" {
         mistake: "A transaction's reads are believed after one round.",
         violates: "strict serializability: sums over several keys",

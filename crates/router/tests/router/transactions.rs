@@ -1,5 +1,6 @@
 //! Transactions through routers, with failures of shards, the ledger and other routers.
 
+mod distance;
 mod splits;
 
 use std::sync::Arc;

@@ -160,6 +160,8 @@ struct Driver {
     /// When the ledger entry was created.
     started_millis: u64,
     timestamp: Option<Timestamp>,
+    /// If the timestamp was drawn ahead: when its time has come.
+    commit_from: Option<Instant>,
     prepare_until: Instant,
     /// Set when a group has refused: how long to wait for the cancellation reasons of the others.
     hasten_at: Option<Instant>,
@@ -188,6 +190,7 @@ impl Driver {
             retries: work.retries,
             deadline: work.deadline,
             timestamp: None,
+            commit_from: None,
             prepare_until: work.deadline,
             hasten_at: None,
             doing: Vec::with_capacity(work.plan.groups.len()),
@@ -265,10 +268,22 @@ impl Driver {
 
     fn stamp(&mut self) {
         let transactions = &self.shared.transactions;
+        let distances = self.shared.plan.groups.iter().filter_map(|group| {
+            let row = group.table.as_ref()?.row_for(group.shard.number)?;
+            Some(
+                transactions
+                    .data_nodes
+                    .distance_of_leader(group.shard, &row.nodes),
+            )
+        });
+        let furthest = distances.max().filter(|_| !mutant!(TimestampWithoutLead));
+        let millis = furthest.unwrap_or_default().as_millis() as u64;
         let mut clock = transactions.clock.lock();
-        self.timestamp = Some(clock.draw(transactions.now_millis(), self.retries));
+        let (timestamp, lead) = clock.draw_ahead(transactions.now_millis(), self.retries, millis);
         drop(clock);
         let now = Instant::now();
+        self.timestamp = Some(timestamp);
+        self.commit_from = (lead > 0).then(|| now + Duration::from_millis(lead));
         let left = self.deadline.saturating_duration_since(now);
         let most = PREPARE_TIMEOUT;
         self.prepare_until = now + left.mul_f64(0.7).min(most);
@@ -321,7 +336,13 @@ impl Driver {
             }
             Effect::Write(decision) => {
                 self.decision = decision;
-                let (entry, pause) = (self.entry(), self.pause(None));
+                let (entry, mut pause) = (self.entry(), self.pause(None));
+                // The prepares have taken longer, unless the leader is nearer than expected.
+                if let (Decision::Committed, Some(from)) = (decision, self.commit_from)
+                    && !mutant!(CommitBeforeTimestamp)
+                {
+                    pause = pause.max(from.saturating_duration_since(Instant::now()));
+                }
                 Box::pin(async move {
                     wait(pause).await;
                     shared.write(named, &entry, decision).await.into()

@@ -85,6 +85,7 @@ struct Shared {
     silent: watch::Sender<Option<String>>,
     hides_splits: AtomicBool,
     refuses_destroy: AtomicBool,
+    seems_distant: AtomicBool,
 }
 
 impl Default for Relay {
@@ -98,6 +99,7 @@ impl Default for Relay {
             silent: watch::Sender::default(),
             hides_splits: AtomicBool::new(false),
             refuses_destroy: AtomicBool::new(false),
+            seems_distant: AtomicBool::new(false),
         }))
     }
 }
@@ -129,6 +131,11 @@ impl Relay {
     /// From now on, no request to destroy replicas arrives.
     pub fn refuse_destroy(&self) {
         self.0.refuses_destroy.store(true, Ordering::SeqCst);
+    }
+
+    /// From now on, routers measure a round trip of half a second. Operations stay quick.
+    pub fn feign_distance(&self) {
+        self.0.seems_distant.store(true, Ordering::SeqCst);
     }
 
     /// Sets a rule for these commands, and collects them. Held ones may appear more than once.
@@ -291,7 +298,11 @@ impl DataNode for Passage {
     }
 
     async fn raft(&self, _: Request<Streaming<internal::PeerFrame>>) -> Results<internal::PeerEnd> {
-        Err(Status::unimplemented("routers don't ask for this"))
+        if !self.shared.seems_distant.load(Ordering::SeqCst) {
+            return Err(Status::unimplemented("the distance stays unknown"));
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(500)).await;
+        Ok(Response::new(internal::PeerEnd {}))
     }
 
     async fn snapshot(
