@@ -13,6 +13,9 @@
 //! | 3 | lsn 5 | lsn 9, locked | a transaction may already be applied elsewhere: start over after a pause |
 //! | 4 | lsn 5 | lsn 10 | again |
 //! | 5 | lsn 5 | lsn 10 | consistent |
+//!
+//! One shard reads all its keys from one state. So if it has all keys, a round without locks is
+//! enough.
 
 use std::time::Duration;
 
@@ -44,6 +47,7 @@ pub enum Verdict {
 pub struct Rounds {
     /// The LSNs of the last round, if it can be the first of a pair.
     first: Option<Vec<u64>>,
+    is_one_shard: bool,
     made: u32,
     /// The number of rounds that saw a lock or a change.
     failed: u32,
@@ -52,10 +56,11 @@ pub struct Rounds {
 
 impl Rounds {
     /// Creates the state before the first round. `pause` holds the pause after the first failed
-    /// round, and the maximum pause.
-    pub fn new(pause: (Duration, Duration)) -> Self {
+    /// round, and the maximum pause. The keys are in so many `shards`.
+    pub fn new(shards: usize, pause: (Duration, Duration)) -> Self {
         Self {
             first: None,
+            is_one_shard: shards == 1,
             made: 0,
             failed: 0,
             pause,
@@ -68,7 +73,9 @@ impl Rounds {
         let locked = seen.iter().any(|seen| seen.locked) && !mutant!(SecondRoundAcceptsLocks);
         let lsns: Vec<u64> = seen.iter().map(|seen| seen.lsn).collect();
         let same = self.first.as_ref() == Some(&lsns) || mutant!(SecondRoundSkipped);
-        if same && !locked {
+        if (same || self.is_one_shard) && !locked
+            || self.is_one_shard && mutant!(OneRoundDespiteLock)
+        {
             return Verdict::Consistent;
         }
         let second = self.first.is_some();
@@ -93,7 +100,7 @@ mod tests {
     const PAUSE: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(50));
 
     fn rounds() -> Rounds {
-        Rounds::new(PAUSE)
+        Rounds::new(2, PAUSE)
     }
 
     fn free(lsns: &[u64]) -> Vec<Seen> {
@@ -146,6 +153,13 @@ mod tests {
     }
 
     #[test]
+    fn in_one_shard_the_first_round_without_a_lock_counts() {
+        let mut rounds = Rounds::new(1, PAUSE);
+        assert_eq!(rounds.round(&locked(&[4, 9])), after(1));
+        assert_eq!(rounds.round(&free(&[5, 9])), Verdict::Consistent);
+    }
+
+    #[test]
     fn a_reader_gives_up_after_a_bound_with_growing_pauses() {
         let mut rounds = rounds();
         let mut pauses = Vec::new();
@@ -170,5 +184,7 @@ mod tests {
         ));
         let test = a_lock_in_the_second_round_is_not_accepted;
         assert!(is_noticed(Mutant("SecondRoundAcceptsLocks"), test));
+        let test = in_one_shard_the_first_round_without_a_lock_counts;
+        assert!(is_noticed(Mutant("OneRoundDespiteLock"), test));
     }
 }

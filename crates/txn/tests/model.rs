@@ -474,7 +474,7 @@ pub(crate) fn read(
     mut between: impl FnMut(&mut World, usize, usize),
 ) -> Option<Vec<Option<Value>>> {
     let pause = std::time::Duration::from_millis(1);
-    let mut rounds = Rounds::new((pause, pause));
+    let mut rounds = Rounds::new(2, (pause, pause));
     for round in 0.. {
         let mut values = Vec::new();
         let mut seen = Vec::new();

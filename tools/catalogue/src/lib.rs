@@ -1303,6 +1303,12 @@ catalogue! {
         needs: "transactions that write while others read",
         caught_by: Soak("bank"),
     }
+    OneRoundDespiteLock "one-round-despite-lock" {
+        mistake: "A read of keys in one shard ignores their locks.",
+        violates: "strict serializability",
+        needs: "a transaction that another shard has applied, and this one has not",
+        caught_by: Test("txn"),
+    }
     SecondRoundAcceptsLocks "second-round-accepts-locks" {
         mistake: "A round of reads is believed although a transaction is prepared on one of the keys.",
         violates: "strict serializability: sums over several keys",

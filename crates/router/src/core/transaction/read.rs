@@ -2,7 +2,7 @@
 //!
 //! It repeats rounds of linearizable reads until two successive rounds agree and saw no prepared
 //! transaction ([`txn::Rounds`]). Each round sends the lsns of the previous one, so that a shard
-//! sends an unchanged value only once.
+//! sends an unchanged value only once. Within one shard, one round can be enough.
 
 use std::time::Duration;
 
@@ -85,7 +85,7 @@ async fn read_by(
     known: &mut [Known],
     deadline: Instant,
 ) -> Result<(), Error> {
-    let mut rounds = Rounds::new(READ_PAUSE);
+    let mut rounds = Rounds::new(plan.groups.len(), READ_PAUSE);
     loop {
         round(transactions, plan, known, deadline).await?;
         let seen: Vec<Seen> = known
