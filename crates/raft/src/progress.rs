@@ -49,8 +49,7 @@ pub(crate) enum Flow {
     Probe {
         /// An append was sent. Send no other until it is answered or a heartbeat has passed.
         waiting: bool,
-        /// The entries were sent once, and may still be under way on a slow link. So further
-        /// appends only ask whether the logs agree.
+        /// The entries were sent once, and may still be under way on a slow link.
         is_repeat: bool,
     },
     Replicate {

@@ -18,7 +18,7 @@ use prost::Message as _;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
-use super::overtaking::Overtaking;
+use super::overtaking::{FEW_BYTES, Overtaking};
 
 /// Maximum number of queued messages. Further ones are dropped, because the peer does not keep up
 /// and Raft sends again.
@@ -65,6 +65,8 @@ struct Queue {
     bytes: usize,
     /// Whether an empty frame must be sent.
     sign: bool,
+    /// The transport has asked this stream for a frame, so it has a connection.
+    is_open: bool,
     waker: Option<Waker>,
 }
 
@@ -112,7 +114,7 @@ impl Outbox {
             let _context = self.runtime.enter();
             Instant::now()
         };
-        if state.overtaking.is_due(state.main.bytes, now) {
+        if state.express.is_open && state.overtaking.is_due(state.main.bytes, now) {
             Lane::Express
         } else {
             Lane::Main
@@ -214,10 +216,14 @@ impl Stream for Frames {
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<PeerFrame>> {
         let mut state = self.outbox.state.lock();
+        let is_first = self.lane == Lane::Main && !state.overtaking.has_sent();
         let queue = state.queue(self.lane);
         if queue.generation != self.generation {
             return Poll::Ready(None);
         }
+        queue.is_open = true;
+        // The peer reports a stream's bytes only after its first frame, so that must be small.
+        queue.sign |= is_first && queue.bytes as u64 > FEW_BYTES;
         let Some(messages) = queue.next() else {
             queue.waker = Some(context.waker().clone());
             return Poll::Pending;

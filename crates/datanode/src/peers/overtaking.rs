@@ -19,7 +19,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Even a lossy link carries so many bytes in one or two round trips.
-const FEW_BYTES: u64 = 16 << 10;
+pub(super) const FEW_BYTES: u64 = 16 << 10;
 pub(super) const STUCK: Duration = Duration::from_secs(2);
 
 /// The bytes of the main connection's present stream.
@@ -35,6 +35,10 @@ impl Overtaking {
     /// A new stream is no progress, because it may be stuck like the last one.
     pub(super) fn restart(&mut self) {
         (self.sent, self.arrived) = (0, 0);
+    }
+
+    pub(super) fn has_sent(&self) -> bool {
+        self.sent > 0
     }
 
     pub(super) fn add_sent(&mut self, bytes: u64) {

@@ -127,7 +127,9 @@ impl Replica {
 
     /// The leader is idle and asks this follower to quiesce.
     pub(super) fn on_rest(&mut self, from: ReplicaId, last_index: Index, last_term: Term) {
-        let same = self.log.last() == Point::from((last_index, last_term));
+        // A heartbeat with later commits may have overtaken this message.
+        let same =
+            self.log.last() == Point::from((last_index, last_term)) && self.latest <= last_index;
         if same && self.has_all_applied() || mutant!(QuiesceWithoutLastCommit) {
             self.quiesced = true;
         } else {

@@ -18,6 +18,9 @@ use crate::{
     ReplicaId, Term,
 };
 
+/// A repeated probe has its entries only if they fit into a packet. That saves a round trip.
+const MOST_REPEATED_BYTES: usize = 1024;
+
 impl Replica {
     /// Adds a command to the log. The command is committed when an entry of this term *and* index
     /// is returned in [`Effects::apply`](crate::Effects::apply). It is lost if an entry of another
@@ -321,7 +324,9 @@ fn append(
     mut entries: Vec<Entry>,
     read_sequence: u64,
 ) -> Body {
-    if matches!(follower.flow, Flow::Probe { is_repeat, .. } if is_repeat) {
+    if matches!(follower.flow, Flow::Probe { is_repeat, .. } if is_repeat)
+        && entries.iter().map(Entry::size).sum::<usize>() > MOST_REPEATED_BYTES
+    {
         entries.clear();
     }
     let previous_index = follower.next.previous();

@@ -173,12 +173,48 @@ fn a_state_that_leaves_the_term_as_it_was_is_noticed() {
 }
 
 #[test]
-fn a_repeated_probe_has_no_entries_which_follow_its_answer() {
-    let mut node = super::node(1);
-    assert_eq!(super::appends(&node.win(&[2]), 2), [(0, vec![1])]);
-    node.answer(message(2, 1, 1, crate::common::ack(0)));
-    let sent = super::ticks(&mut node, crate::common::HEARTBEAT_TICKS);
-    assert_eq!(super::appends(&sent, 2), [(0, vec![])]);
-    let sent = node.answer(message(2, 1, 1, matched(0)));
-    assert_eq!(super::appends(&sent, 2), [(0, vec![1])]);
+fn a_repeated_probe_has_no_large_entries_which_follow_its_answer() {
+    let mut node = replicating();
+    for bytes in [2000, 1] {
+        node.replica.propose(vec![7; bytes].into()).unwrap();
+        node.settle();
+    }
+    let probe = appends(&node.answer(message(2, 1, 1, rejected(2, (1, 1)))), 2);
+    assert!(
+        matches!(&probe[..], [(1, entries)] if entries[0] == 2),
+        "{probe:?}"
+    );
+    let sent = ticks(&mut node, HEARTBEAT_TICKS);
+    assert_eq!(appends(&sent, 2), [(1, vec![])]);
+    let sent = node.answer(message(2, 1, 1, matched(1)));
+    assert_eq!(appends(&sent, 2)[0], probe[0]);
+}
+
+#[test]
+fn a_follower_that_knows_of_later_commits_does_not_quiesce() {
+    for (latest, quiesces) in [(1, true), (2, false)] {
+        let mut node = node_with(&[1], 1, 1);
+        let (committed, latest, read_sequence) = (Index(1), Index(latest), 0);
+        node.answer(message(
+            2,
+            1,
+            1,
+            Body::Heartbeat {
+                committed,
+                read_sequence,
+                latest,
+            },
+        ));
+        let (last_index, last_term) = (Index(1), Term(1));
+        node.answer(message(
+            2,
+            1,
+            1,
+            Body::Quiesce {
+                last_index,
+                last_term,
+            },
+        ));
+        assert_eq!(node.replica.is_quiesced(), quiesces);
+    }
 }

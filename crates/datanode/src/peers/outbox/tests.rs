@@ -130,7 +130,13 @@ async fn all_but_appends_overtake_many_bytes_while_these_arrive() {
         outbox.received(&frame, &Arrived::default());
     };
     outbox.push([message(1, 300_000)].into_iter());
+    assert_eq!(
+        main.next().await.unwrap().messages,
+        [],
+        "a stream begins with a small frame"
+    );
     let stream = main.next().await.unwrap().stream;
+    let before_it_connects = overtaking();
     for bytes in [1000, 2000, 3000] {
         report(stream, bytes);
         assert_eq!(overtaking(), 3, "slow");
@@ -140,8 +146,10 @@ async fn all_but_appends_overtake_many_bytes_while_these_arrive() {
     }
     report(stream, 3000);
     assert_eq!(overtaking(), 0, "stuck");
+    assert_eq!(before_it_connects, 0);
     let mut main = outbox.frames(Lane::Main);
     outbox.push([message(1, 300_000)].into_iter());
+    main.next().await.unwrap();
     let next_stream = main.next().await.unwrap().stream;
     report(stream, 4000);
     assert_eq!(overtaking(), 0, "a new stream is no progress");
