@@ -83,13 +83,17 @@ impl DataNodes {
         order
     }
 
-    /// The first replica has not served a consistent read. Its link to the leader may be broken.
-    pub(super) fn note_failed_read(&self, shard: ShardId, order: &[Standing]) {
-        if order.first().is_some_and(|it| !it.is_distant()) && !furthest(order).is_zero() {
-            self.direct_until
-                .lock()
-                .insert(shard, Instant::now() + DIRECT_FOR);
+    /// Called if the first replica has not served a consistent read. Returns it if it was a near
+    /// follower. That may be overloaded, or its link to the leader may be broken.
+    pub(super) fn end_detour(&self, shard: ShardId, order: &[Standing]) -> Option<NodeId> {
+        let first = order.first().filter(|it| !it.is_distant())?.node;
+        if furthest(order).is_zero() || self.leaders.get(shard) == Some(first) {
+            return None;
         }
+        self.direct_until
+            .lock()
+            .insert(shard, Instant::now() + DIRECT_FOR);
+        Some(first)
     }
 
     /// The timeouts of operations like this one, with these bytes together and this much time.

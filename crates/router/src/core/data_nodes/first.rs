@@ -14,7 +14,6 @@ use tokio::time::{Instant, timeout_at};
 
 use super::DataNodes;
 use super::choice::{Needs, Order};
-use super::policy::Kind;
 
 /// What the first attempt has achieved for an operation.
 pub(crate) enum First {
@@ -56,7 +55,7 @@ pub(super) fn command_bytes(operation: &Operation) -> usize {
 }
 
 impl DataNodes {
-    /// Sends operations of the same [`Kind`] to the most preferred replica. Waits
+    /// Sends operations of the same [kind](super::policy::Kind) to the most preferred replica. Waits
     /// until all have succeeded, one has not, or a policy would ask the next replica.
     pub(crate) async fn try_first(
         &self,
@@ -116,9 +115,6 @@ impl DataNodes {
                     })))
                 }
             });
-        }
-        if until.is_none() && Kind::from(sample) == Kind::ConsistentRead {
-            self.note_failed_read(shard, &order);
         }
         firsts
     }

@@ -187,6 +187,8 @@ pub(crate) struct Policy {
     hint: Option<NodeId>,
     /// The node whose answer the timer is for.
     current: Option<NodeId>,
+    /// A follower that is asked only because it is near. Its overload says nothing of the leader.
+    detour: Option<NodeId>,
     /// Attempts that have not ended.
     outstanding: usize,
     /// An attempt has ended, and it may have been applied.
@@ -228,6 +230,7 @@ impl Policy {
             candidates: replicas.into_iter().map(candidate).collect(),
             hint: None,
             current: None,
+            detour: None,
             outstanding: 0,
             maybe_applied: false,
             starts_until: Duration::ZERO,
@@ -247,6 +250,11 @@ impl Policy {
             self.starts_until = self.limits.unreachable_patience;
         }
         self.maybe_applied = split.is_in_doubt && !mutant!(MovedForgetsAttempt);
+    }
+
+    /// Must be called before the first step.
+    pub(super) fn set_detour(&mut self, follower: Option<NodeId>) {
+        self.detour = follower;
     }
 
     pub(crate) fn step(&mut self, now: Duration, event: Event) -> Step {
@@ -315,14 +323,14 @@ impl Policy {
             }
         };
         self.set_verdict(node, verdict);
-        (matches!(verdict, Verdict::Overloaded | Verdict::NoRoom) && self.gives_way())
+        (matches!(verdict, Verdict::Overloaded | Verdict::NoRoom) && self.gives_way(node))
             .then(|| Step::Finish(Err(self.last.take().unwrap_or_else(overloaded))))
     }
 
     /// Whether to return `OVERLOADED` to the caller at once: no other replica can help, and there
     /// is no unknown outcome to find out.
-    fn gives_way(&self) -> bool {
-        self.kind != Kind::EventualRead && !self.may_be_applied()
+    fn gives_way(&self, node: NodeId) -> bool {
+        self.kind != Kind::EventualRead && self.detour != Some(node) && !self.may_be_applied()
     }
 
     /// What a shard's refusal says about the replica, or the step that ends the request.

@@ -839,3 +839,13 @@ fn a_slow_write_gets_up_to_half_of_the_time_left_unless_its_connection_breaks() 
     second.at(3600).time_up().sends(C, 4600);
     begin().at(100).lost(A).sends(B, 2300);
 }
+
+#[test]
+fn an_overloaded_follower_that_was_only_near_does_not_end_a_read() {
+    let mut script = begin(ConsistentRead);
+    script.policy.set_detour(Some(A));
+    let at_leader = script.says(A, Reason::Overloaded).sends(B, 1000);
+    at_leader
+        .says(B, Reason::Overloaded)
+        .fails(Reason::Overloaded);
+}

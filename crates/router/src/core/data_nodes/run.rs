@@ -120,6 +120,9 @@ impl DataNodes {
         let replicas = order.iter().map(|it| (it.node, it.is_suspect));
         let mut policy = Policy::new(request.kind(), limits, replicas);
         policy.continue_after(request.split);
+        if first.is_some() && request.kind() == Kind::ConsistentRead {
+            policy.set_detour(self.end_detour(request.shard, &order));
+        }
         let mut attempts = FuturesUnordered::new();
         let alarm = sleep_until(start);
         tokio::pin!(alarm);
