@@ -23,7 +23,7 @@ use model::limits::MAX_CLOCK_AHEAD_MILLIS;
 /// item.
 const FIRST_MARGIN_MILLIS: u64 = 2;
 /// The maximum value added for a retry and for distance together, in milliseconds.
-const MAX_MARGIN_MILLIS: u64 = 512;
+pub const MAX_MARGIN_MILLIS: u64 = 512;
 
 /// Draws timestamps. The caller passes in the wall clock's time.
 #[derive(Debug, Clone, Default)]

@@ -76,7 +76,7 @@ pub mod coordinator;
 pub mod recovery;
 mod rounds;
 
-pub use clock::Clock;
+pub use clock::{Clock, MAX_MARGIN_MILLIS};
 pub use coordinator::Coordinator;
 pub use model::Decision;
 pub use recovery::Recovery;

@@ -1,6 +1,7 @@
 //! Closes a table's shards at a time, or for good.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use backup::Origin;
 use futures::StreamExt as _;
@@ -34,6 +35,9 @@ pub(super) async fn close(
     archive: u64,
     time: Timestamp,
 ) -> Result<Answers, Error> {
+    if let Some(lead) = lead_of(time, admin.now_millis()) {
+        tokio::time::sleep(lead).await;
+    }
     let round = admin.shared.round_ids.next(admin.now_millis());
     let close = |shard: &model::Shard| {
         Command::from(if notes_rounds(admin, shard) {
@@ -79,6 +83,16 @@ pub(super) async fn close(
         }
     }
     Ok(answers)
+}
+
+/// The time may be that of a prepared transaction, which was [drawn ahead](txn::Clock::draw_ahead).
+/// A shard that closed it early would stamp its writes ahead of later ones in other shards. A time
+/// further ahead comes from a wrong clock, and waiting does not help.
+fn lead_of(time: Timestamp, now_millis: u64) -> Option<Duration> {
+    let millis = time.millis().saturating_sub(now_millis);
+    (1..=txn::MAX_MARGIN_MILLIS)
+        .contains(&millis)
+        .then(|| Duration::from_millis(millis))
 }
 
 /// Whether all nodes of a shard know [`Upkeep::CloseRound`], also those that are down.
@@ -149,5 +163,20 @@ impl Answers {
         self.lack
             .clone()
             .or_else(|| (ahead > model::limits::MAX_CLOCK_AHEAD_MILLIS).then(clocks))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_close_waits_for_the_lead_of_a_timestamp_but_not_for_a_wrong_clock() {
+        let wait =
+            |millis| lead_of(Timestamp::end_of_millis(millis), 1000).map(|it| it.as_millis());
+        assert_eq!(
+            [0, 1000, 1090, 1512, 1513].map(wait),
+            [None, None, Some(90), Some(512), None]
+        );
     }
 }
