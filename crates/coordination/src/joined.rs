@@ -281,6 +281,10 @@ impl Coordination for Joined {
         self.store.session()
     }
 
+    fn round_trip(&self) -> Option<Duration> {
+        self.store.round_trip()
+    }
+
     async fn watch(&self, root: &Path) -> Result<Watch, Error> {
         self.store.watch(root).await
     }

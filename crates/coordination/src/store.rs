@@ -1,6 +1,7 @@
 //! The interface that every coordination store implements.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -297,6 +298,12 @@ pub trait Coordination: Send + Sync + 'static {
 
     /// Subscribes to the session's state.
     fn session(&self) -> watch::Receiver<SessionState>;
+
+    /// The least round trip to the session's server since it last connected. `None` until a read
+    /// has shown it, and for a store without a network.
+    fn round_trip(&self) -> Option<Duration> {
+        None
+    }
 
     /// Watches a znode and its whole subtree, whether or not the znode exists. [`Watch`] describes
     /// the guarantees.

@@ -50,6 +50,7 @@ mod barrier;
 mod connect;
 mod credentials;
 mod diagnosis;
+mod distance;
 mod errors;
 mod monitor;
 mod multi;
@@ -77,6 +78,7 @@ struct Inner {
     client: Mutex<Option<zk::Client>>,
     state: Arc<watch::Sender<SessionState>>,
     barrier: barrier::Barrier,
+    round_trip: distance::RoundTrip,
     options: ConnectOptions,
     /// The access control list of every znode that this session creates.
     acl: Vec<zk::Acl>,
@@ -96,12 +98,15 @@ impl ZooKeeper {
         let session = connected.client.session_id().0;
         let state = Arc::new(watch::Sender::new(SessionState::Connected { session }));
         let watcher = connected.client.state_watcher();
-        tokio::spawn(session::follow(watcher, session, Arc::clone(&state)));
+        let round_trip = distance::RoundTrip::default();
+        let following = session::follow(watcher, session, Arc::clone(&state), round_trip.clone());
+        tokio::spawn(following);
         Ok(Self {
             inner: Arc::new(Inner {
                 client: Mutex::new(Some(connected.client)),
                 state,
                 barrier: barrier::Barrier::default(),
+                round_trip,
                 acl: options.acl(),
                 options,
                 root_bytes: connected.root_bytes,
@@ -159,9 +164,13 @@ impl Inner {
         loop {
             let client = self.connected(deadline).await?;
             self.options.traffic.read();
+            let sent = Instant::now();
             let answer = self.answer(deadline, call(client)).await;
             let error = match answer {
-                Some(Ok(value)) => return Ok(value),
+                Some(Ok(value)) => {
+                    self.round_trip.note(sent.elapsed());
+                    return Ok(value);
+                }
                 Some(Err(error)) => errors::of_operation(&error, path, None),
                 None => Error::ConnectionLoss,
             };
@@ -248,6 +257,10 @@ impl Coordination for ZooKeeper {
 
     fn session(&self) -> watch::Receiver<SessionState> {
         self.inner.state.subscribe()
+    }
+
+    fn round_trip(&self) -> Option<Duration> {
+        self.inner.round_trip.get()
     }
 
     async fn watch(&self, root: &Path) -> Result<Watch, Error> {

@@ -7,11 +7,14 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use zookeeper_client as zk;
 
+use crate::distance::RoundTrip;
+
 /// Publishes the client's state changes until a final one.
 pub(super) async fn follow(
     mut watcher: zk::StateWatcher,
     session: i64,
     state: Arc<watch::Sender<SessionState>>,
+    round_trip: RoundTrip,
 ) {
     let mut current = watcher.peek_state();
     loop {
@@ -31,6 +34,7 @@ pub(super) async fn follow(
             return;
         }
         current = watcher.changed().await;
+        round_trip.forget();
     }
 }
 
