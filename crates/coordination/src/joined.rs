@@ -4,7 +4,9 @@
 //! disk sync. [`Joined`] is a [`Coordination`] that combines independent concurrent writes: it puts
 //! the operations of several callers into one `multi`, keeps each caller's operations together, and
 //! returns to each caller its own outcomes. While the maximum number of requests is in flight, new
-//! writes accumulate for the next one.
+//! writes accumulate for the next one. That number grows with the distance to the store.
+//!
+//! Concurrent writes may be applied in any order. A caller that needs an order awaits each answer.
 //!
 //! Only deletes wait for a timer. They remove finished transactions, whose clients have their
 //! answers. So they wait briefly for another write, instead of delaying it with their own request.
@@ -22,30 +24,34 @@
 //! | a request has completed | | `multi(b, c, d)` |
 //! | | | if an operation of c fails: `multi(b, d)` and `multi(c)` |
 
+mod pace;
+#[cfg(test)]
+mod tests;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::StreamExt as _;
 use futures::future::join_all;
+use futures::stream::FuturesUnordered;
 use model::limits::MAX_ZNODE_BYTES;
 use parking_lot::Mutex;
-use tokio::sync::{oneshot, watch};
-use tokio::time::timeout;
+use tokio::sync::{Notify, oneshot, watch};
+use tokio::time::{Instant, sleep_until};
 
+use self::pace::Pace;
 use crate::{
     Coordination, Error, MultiOp, MultiOpResult, Path, SessionState, SharedCoordination, Watch,
     Znode,
 };
 
-/// Maximum size of a combined `multi`, well below the store's limit.
+/// Maximum size of all requests in flight. It is well below the store's limit for one, and the
+/// session's pings don't wait long behind it.
 const MAX_BYTES: usize = MAX_ZNODE_BYTES / 2;
 /// Maximum number of operations in a combined `multi`.
 const MAX_OPERATIONS: usize = 128;
-/// Maximum number of requests in flight. A higher value makes each request smaller and adds
-/// overhead: with 64 concurrent transactions, a value of 8 costs 1.2 times the CPU time per
-/// transaction of a value of 1.
-const MAX_IN_FLIGHT: usize = 1;
 /// After this many writes were removed from a failed `multi`, the rest are sent one by one.
 const MAX_TAKEN_OUT: usize = 3;
 /// How long deletes wait for another write.
@@ -83,32 +89,31 @@ impl Asked {
 #[derive(Default)]
 struct Queue {
     waiting: VecDeque<Asked>,
-    in_flight: usize,
-    /// Dropping it ends the [delay](Self::delay).
-    delayed: Option<oneshot::Sender<()>>,
+    is_pumped: bool,
+    pace: Pace,
+    /// The end of the [`DELETE_DELAY`], once it has begun.
+    deletes_due: Option<Instant>,
 }
 
 impl Queue {
-    fn push(&mut self, asked: Asked) {
-        if !asked.only_deletes() {
-            self.delayed = None;
+    /// When the waiting writes want to leave. `None` if there are none.
+    fn due(&mut self, now: Instant) -> Option<Instant> {
+        self.waiting.front()?;
+        if self.waiting.len() < MAX_OPERATIONS && self.waiting.iter().all(Asked::only_deletes) {
+            return Some(*self.deletes_due.get_or_insert(now + DELETE_DELAY));
         }
-        self.waiting.push_back(asked);
+        Some(now)
     }
 
-    /// If only deletes wait, and their request has room: returns a signal for the next other write.
-    fn delay(&mut self) -> Option<oneshot::Receiver<()>> {
-        let has_room = (1..MAX_OPERATIONS).contains(&self.waiting.len());
-        (has_room && self.waiting.iter().all(Asked::only_deletes)).then(|| {
-            let (sender, other_write) = oneshot::channel();
-            self.delayed = Some(sender);
-            other_write
-        })
+    /// Whether the next write may leave beside so many bytes in flight.
+    fn has_room(&self, in_flight: usize) -> bool {
+        in_flight == 0 || in_flight + self.waiting.front().map_or(0, Asked::bytes) <= MAX_BYTES
     }
 
-    /// Takes the writes that fit into the next request. Empty if no write is waiting.
-    fn take(&mut self) -> Vec<Asked> {
-        let (mut bytes, mut operations) = (0, 0);
+    /// Takes the next write, and all that fit into its request beside so many bytes in flight.
+    fn take(&mut self, in_flight: usize) -> Vec<Asked> {
+        self.deletes_due = None;
+        let (mut bytes, mut operations) = (in_flight, 0);
         let mut taken = Vec::new();
         while let Some(next) = self.waiting.front() {
             bytes += next.bytes();
@@ -128,6 +133,7 @@ impl Queue {
 pub struct Joined {
     store: SharedCoordination,
     queue: Arc<Mutex<Queue>>,
+    arrived: Arc<Notify>,
 }
 
 impl Joined {
@@ -136,61 +142,81 @@ impl Joined {
         Self {
             store,
             queue: Arc::default(),
+            arrived: Arc::default(),
         }
     }
 
-    /// Sends waiting writes until there are none left.
-    async fn pump(self, mut slot: RequestSlot) {
+    /// Sends waiting writes until all are answered.
+    async fn pump(self, mut slot: PumpSlot) {
+        let mut requests = FuturesUnordered::new();
+        let (mut bytes, mut last_sent) = (0, Instant::now());
         loop {
-            let other_write = self.queue.lock().delay();
-            if let Some(other_write) = other_write {
-                let _ = timeout(DELETE_DELAY, other_write).await;
-            }
-            let taken = {
+            let now = Instant::now();
+            let (may_send, due) = {
                 let mut queue = self.queue.lock();
-                let taken = queue.take();
-                if taken.is_empty() {
-                    slot.leave(&mut queue);
-                    return;
+                if requests.is_empty() && queue.waiting.is_empty() {
+                    return slot.leave(&mut queue);
                 }
-                taken
+                let gap = queue.pace.gap(requests.len());
+                let gap = gap.filter(|_| queue.has_room(bytes));
+                let due = gap.and_then(|gap| Some(queue.due(now)?.max(last_sent + gap)));
+                if due.is_some_and(|at| at <= now) {
+                    let taken = queue.take(bytes);
+                    let size: usize = taken.iter().map(Asked::bytes).sum();
+                    (bytes, last_sent) = (bytes + size, now);
+                    let request = carry_out(&*self.store, taken);
+                    requests.push(async move { (request.await, now, size) });
+                    continue;
+                }
+                (gap.is_some(), due)
             };
-            carry_out(&*self.store, taken).await;
+            tokio::select! {
+                biased;
+                Some((is_applied, sent, size)) = requests.next() => {
+                    bytes -= size;
+                    // A failure may not have crossed the network.
+                    if is_applied {
+                        self.queue.lock().pace.note(sent, Instant::now());
+                    }
+                }
+                () = self.arrived.notified(), if may_send => {}
+                () = sleep_until(due.unwrap_or(now)), if due.is_some() => {}
+            }
         }
     }
 }
 
-/// The slot of one request in flight. It is released even if its task is cancelled.
-struct RequestSlot {
+/// The right to run the one pump. It is released even if its task is cancelled.
+struct PumpSlot {
     queue: Arc<Mutex<Queue>>,
     left: bool,
 }
 
-impl RequestSlot {
+impl PumpSlot {
     /// Releases the slot while the queue is locked, so that the next caller sees it.
     fn leave(&mut self, queue: &mut Queue) {
-        queue.in_flight -= 1;
+        queue.is_pumped = false;
         self.left = true;
     }
 }
 
-impl Drop for RequestSlot {
+impl Drop for PumpSlot {
     fn drop(&mut self) {
         if !self.left {
-            self.queue.lock().in_flight -= 1;
+            self.queue.lock().is_pumped = false;
         }
     }
 }
 
-/// Sends the writes of several callers and answers them.
-async fn carry_out(store: &dyn Coordination, mut together: Vec<Asked>) {
-    let mut alone = Vec::new();
+/// Sends the writes of several callers and answers them. Returns whether any was applied.
+async fn carry_out(store: &dyn Coordination, mut together: Vec<Asked>) -> bool {
+    let (mut alone, mut is_applied) = (Vec::new(), false);
     while together.len() > 1 {
         let operations = together.iter().flat_map(|asked| asked.operations.clone());
         let error = match store.multi(operations.collect()).await {
             Ok(outcomes) => {
                 distribute(together, outcomes);
-                together = Vec::new();
+                (together, is_applied) = (Vec::new(), true);
                 break;
             }
             Err(error) => error,
@@ -214,9 +240,12 @@ async fn carry_out(store: &dyn Coordination, mut together: Vec<Asked>) {
     alone.append(&mut together);
     let singles = alone.into_iter().map(|mut asked| async {
         let operations = std::mem::take(&mut asked.operations);
-        asked.answer(store.multi(operations).await);
+        let result = store.multi(operations).await;
+        let is_ok = result.is_ok();
+        asked.answer(result);
+        is_ok
     });
-    join_all(singles).await;
+    join_all(singles).await.contains(&true) || is_applied
 }
 
 /// The index of the caller whose operation is at this position.
@@ -257,17 +286,16 @@ impl Coordination for Joined {
         let (reply, result) = oneshot::channel();
         let slot = {
             let mut queue = self.queue.lock();
-            queue.push(Asked { operations, reply });
-            (queue.in_flight < MAX_IN_FLIGHT).then(|| {
-                queue.in_flight += 1;
-                RequestSlot {
-                    queue: Arc::clone(&self.queue),
-                    left: false,
-                }
+            queue.waiting.push_back(Asked { operations, reply });
+            (!std::mem::replace(&mut queue.is_pumped, true)).then(|| PumpSlot {
+                queue: Arc::clone(&self.queue),
+                left: false,
             })
         };
         if let Some(slot) = slot {
             tokio::spawn(self.clone().pump(slot));
+        } else {
+            self.arrived.notify_one();
         }
         // The answer is missing only if the task was cancelled with its runtime.
         result.await.unwrap_or(Err(Error::ConnectionLoss))

@@ -1225,6 +1225,12 @@ catalogue! {
         needs: "a router that is slow or cut off while others take its transactions over",
         caught_by: Ci("impatient", "decided-once"),
     }
+    OneMultiInFlight "one-multi-in-flight" {
+        mistake: "A router sends one request at a time to the ledger, however distant it is.",
+        violates: "concurrent transactions take as many round trips as a lone one",
+        needs: "concurrent transactions, and a distant ZooKeeper",
+        caught_by: Test("coordination"),
+    }
     SuccessBeforeApplied "success-before-applied" {
         mistake: "A transaction is reported as done once it is decided, before every shard has applied it.",
         violates: "strict serializability: consistent reads after the answer",
