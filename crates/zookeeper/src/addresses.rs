@@ -33,6 +33,14 @@ pub(super) async fn answering_first(hosts: &str, servers: Vec<(String, u16)>) ->
     join_all(names).await.join(",")
 }
 
+/// Whether the server accepts a connection in this time, not counting the lookup of its name.
+pub(super) async fn accepts_within((host, port): &(String, u16), time: Duration) -> bool {
+    let Ok(Ok(addresses)) = timeout(PATIENCE / 2, lookup_host((host.as_str(), *port))).await else {
+        return false;
+    };
+    matches!(timeout(time, first(addresses.collect())).await, Ok(Some(_)))
+}
+
 async fn first(addresses: Vec<SocketAddr>) -> Option<SocketAddr> {
     let attempts = addresses.into_iter().map(|address| async move {
         let connected = TcpStream::connect(address).await;

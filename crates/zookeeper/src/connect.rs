@@ -11,7 +11,7 @@ use zookeeper_client as zk;
 use crate::addresses::answering_first;
 use crate::diagnosis::{Diagnosis, diagnose};
 use crate::tls::Loaded;
-use crate::{ConnectOptions, RETRY_PAUSE, errors};
+use crate::{ConnectOptions, RETRY_PAUSE, errors, nearest};
 
 /// A TLS connection that takes longer than this is diagnosed, and again after the same time.
 const DOUBT: Duration = Duration::from_secs(1);
@@ -44,13 +44,16 @@ pub(super) async fn connect(options: &ConnectOptions) -> Result<Connected, Error
         last: Mutex::new("no server has answered".to_owned()),
     };
     let deadline = Instant::now() + options.connect_timeout;
-    tokio::select! {
+    let Connected { client, root_bytes } = tokio::select! {
         biased;
         connected = timeout_at(deadline, attempts.until_connected()) => {
             connected.unwrap_or_else(|_| Err(attempts.in_vain()))
         }
         refused = attempts.doubt() => Err(refused),
-    }
+    }?;
+    let servers = options.servers().unwrap_or_default();
+    let client = nearest::choose(client, &servers, || attempts.once(), deadline).await;
+    Ok(Connected { client, root_bytes })
 }
 
 /// The files may be on a share that hangs. There is no timeout, so that it holds only one thread.

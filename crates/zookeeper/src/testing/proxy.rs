@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -25,6 +26,8 @@ struct Faults {
     holds_requests: bool,
     /// Data from the server is held back.
     holds_answers: bool,
+    /// Data from the server waits this long, on new connections.
+    delay: Duration,
     /// The number of cuts. Connections from before the last cut are closed.
     cuts: u64,
 }
@@ -80,6 +83,11 @@ impl Proxy {
             .send_modify(|faults| faults.holds_answers = true);
     }
 
+    /// Delays data from the server on all later connections.
+    pub fn delay_answers(&self, delay: Duration) {
+        self.faults.send_modify(|faults| faults.delay = delay);
+    }
+
     /// Removes all faults. Data held back is delivered.
     pub fn restore(&self) {
         self.faults.send_modify(|faults| {
@@ -116,12 +124,22 @@ async fn accept(
         };
         let (from_client, to_client) = client.into_split();
         let (from_server, to_server) = server.into_split();
-        let requests = pass(from_client, to_server, faults.subscribe(), now.cuts, |f| {
-            f.holds_requests
-        });
-        let answers = pass(from_server, to_client, faults.subscribe(), now.cuts, |f| {
-            f.holds_answers
-        });
+        let requests = pass(
+            from_client,
+            to_server,
+            faults.subscribe(),
+            now.cuts,
+            Duration::ZERO,
+            |f| f.holds_requests,
+        );
+        let answers = pass(
+            from_server,
+            to_client,
+            faults.subscribe(),
+            now.cuts,
+            now.delay,
+            |f| f.holds_answers,
+        );
         // When one direction ends, the other one is closed too.
         tokio::spawn(async move {
             tokio::select! {
@@ -137,6 +155,7 @@ async fn pass(
     mut to: OwnedWriteHalf,
     mut faults: watch::Receiver<Faults>,
     born: u64,
+    delay: Duration,
     held: fn(&Faults) -> bool,
 ) {
     let mut buffer = vec![0; 64 * 1024];
@@ -144,6 +163,9 @@ async fn pass(
     let cut = faults_of_cut.wait_for(|faults| faults.cuts != born);
     let passing = async {
         while let Ok(length @ 1..) = from.read(&mut buffer).await {
+            if !delay.is_zero() {
+                tokio::time::sleep(delay).await;
+            }
             if faults.wait_for(|faults| !held(faults)).await.is_err() {
                 return;
             }

@@ -1,6 +1,7 @@
 //! Tests against real ZooKeeper servers.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
+mod distance;
 mod ensembles;
 mod outages;
 mod security;
