@@ -213,7 +213,7 @@ impl Scheduler {
         Counts {
             waiting: state.queues.waiting(),
             refused: self.0.refused.load(Relaxed),
-            window: state.queues.window,
+            window: state.queues.room(),
         }
     }
 
@@ -320,6 +320,12 @@ impl Turn {
     /// Says what the request has really cost.
     pub fn charge(&mut self, cost: u64) {
         self.ticket.charged = cost;
+    }
+
+    /// Says how long the request must have been on the network. That is not its latency, which
+    /// grows with overload.
+    pub fn was_on_wire(&mut self, time: Duration) {
+        self.ticket.on_wire = Some(time);
     }
 
     /// Says that several requests share this turn and its cost.

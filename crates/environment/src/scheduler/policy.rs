@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::queues::{Lane, Queues};
+use super::queues::{Lane, PERIOD, Queues};
 use super::slices::{Slices, WHOLE};
 use super::{Demand, Waiter};
 
@@ -23,8 +23,6 @@ use super::{Demand, Waiter};
 const TICK: Duration = Duration::from_millis(5);
 /// On a crowded machine, a flood may spend one window in this time.
 const ROUND: Duration = Duration::from_millis(7);
-/// How often the flows are judged.
-const PERIOD: Duration = Duration::from_millis(100);
 /// What others have told counts for this many periods.
 const HEARD_PERIODS: usize = 10;
 /// If the machine was not full for this long, the window grows quickly.
@@ -126,7 +124,11 @@ pub(super) struct Policy<R, B> {
 impl<R: Waiter, B: Waiter> Policy<R, B> {
     pub(super) fn new(limits: Limits) -> Self {
         Self {
-            queues: Queues::new(limits.wave, limits.window.min(USUAL_WAVES * limits.wave)),
+            queues: Queues::new(
+                limits.wave,
+                limits.window.min(USUAL_WAVES * limits.wave),
+                limits.window,
+            ),
             slices: Slices::new(IDLE_STEPS * limits.cores.max(2)),
             limits,
             own: Demand::NONE,

@@ -5,15 +5,24 @@
 //! to one shard if it can. So its writes share an entry, a frame and a sync, and a flood stays
 //! efficient in a narrow window.
 //!
+//! A request causes no work while it crosses a network. So the window is widened by the cost that
+//! is *on the wire*: what ends in a period, times its least time on the network (Little's law).
+//!
 //! A flow with little under way does not queue. It uses a *reserve* beside the window.
 //!
 //! A window does not hold back requests that end at once, such as reads from memory. So on a crowded
 //! machine, each flood also has an *allowance* for each tick, and rests when it has spent that.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
 
 use super::{Demand, Waiter};
 
+/// How often the flows are judged.
+pub(super) const PERIOD: Duration = Duration::from_millis(100);
+/// On average, a request is [`UnderWay`] for at most this many periods. More room would let more
+/// requests begin than end.
+const MOST_PERIODS_ON_WIRE: f64 = 1.5;
 /// The size of the reserve, in waves. Floods may use half of it.
 const RESERVE: u64 = 4;
 /// A flow is a flood if it asks for more waves than this in a period.
@@ -73,6 +82,8 @@ pub(super) struct Ticket {
     pub(super) charged: u64,
     /// The number of requests that share it.
     pub(super) count: u64,
+    /// Its least time on the network.
+    pub(super) on_wire: Option<Duration>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -199,7 +210,12 @@ impl<W> Queue<W> {
 
 /// See the [module](self).
 pub(super) struct Queues<W> {
+    /// Without what is on the wire.
     pub(super) window: u64,
+    widest: u64,
+    /// The cost on the wire: by this period's requests so far, and on a moving average.
+    on_wire: f64,
+    usually_on_wire: u64,
     /// The lanes of the last period's floods.
     pub(super) flooded: BTreeSet<Lane>,
     /// The flows that have begun since the last tick, as if they were floods.
@@ -224,9 +240,12 @@ pub(super) struct Queues<W> {
 }
 
 impl<W: Waiter> Queues<W> {
-    pub(super) fn new(wave: u64, window: u64) -> Self {
+    pub(super) fn new(wave: u64, window: u64, widest: u64) -> Self {
         Self {
             window,
+            widest,
+            on_wire: 0.0,
+            usually_on_wire: 0,
             flooded: BTreeSet::new(),
             newcomers: Demand::NONE,
             finished: 0,
@@ -244,9 +263,14 @@ impl<W: Waiter> Queues<W> {
         }
     }
 
+    /// The cost that may be under way.
+    pub(super) fn room(&self) -> u64 {
+        (self.window + self.usually_on_wire).min(self.widest)
+    }
+
     /// Counts a new request, and lets it in if it need not wait.
     pub(super) fn pass(&mut self, flow: Flow, cost: Cost) -> Option<Ticket> {
-        let (flow, period) = (distinct(flow), self.period);
+        let (flow, period, room) = (distinct(flow), self.period, self.room());
         let queue = self.flows.entry(flow).or_insert_with(|| {
             self.newcomers = self.newcomers | flow.as_flood();
             Queue::new(period)
@@ -262,7 +286,7 @@ impl<W: Waiter> Queues<W> {
         let is_modest = queue.under_way + cost <= part;
         let way = if is_modest && self.in_reserve.total() < RESERVE * part {
             Way::Reserve
-        } else if self.order.is_empty() && self.in_window.total() < self.window {
+        } else if self.order.is_empty() && self.in_window.total() < room {
             Way::Window
         } else {
             return None;
@@ -296,7 +320,7 @@ impl<W: Waiter> Queues<W> {
     pub(super) fn release(&mut self) -> Vec<(W, Ticket)> {
         let mut released = Vec::new();
         // A few stragglers don't hold up the next wave.
-        while self.in_window.total() <= self.window.saturating_sub(self.wave * 3 / 4)
+        while self.in_window.total() <= self.room().saturating_sub(self.wave * 3 / 4)
             && let Some((start, flow)) = self.order.pop_first()
             && let Some(queue) = self.flows.get_mut(&flow)
         {
@@ -329,6 +353,7 @@ impl<W: Waiter> Queues<W> {
             period: self.period,
             charged: cost,
             count: 1,
+            on_wire: None,
         }
     }
 
@@ -342,6 +367,10 @@ impl<W: Waiter> Queues<W> {
     pub(super) fn finish(&mut self, ticket: &Ticket) {
         let age = (self.period - ticket.period) as usize;
         self.finished += ticket.held;
+        if let Some(time) = ticket.on_wire.filter(|_| ticket.way != Way::Reserve) {
+            let periods = time.div_duration_f64(PERIOD).min(MOST_PERIODS_ON_WIRE);
+            self.on_wire += ticket.held as f64 * periods;
+        }
         if let Some(cost) = self.account(ticket.way).0.get_mut(age) {
             *cost -= ticket.held;
         }
@@ -365,6 +394,8 @@ impl<W: Waiter> Queues<W> {
         self.usually_finished = self
             .usually_finished
             .midpoint(std::mem::take(&mut self.finished));
+        let on_wire = std::mem::take(&mut self.on_wire) as u64;
+        self.usually_on_wire = self.usually_on_wire.midpoint(on_wire);
         self.flows.retain(|flow, queue| {
             let backlog = queue.length as u64 * queue.usual.unwrap_or(0);
             if std::mem::take(&mut queue.asked).max(backlog) > FLOOD * wave {
@@ -400,8 +431,10 @@ impl<W: Waiter> Queues<W> {
         self.flows.get(&distinct(flow))?.usual
     }
 
+    /// Without what is on the wire.
     pub(super) fn take_peak(&mut self) -> u64 {
         std::mem::replace(&mut self.peak, self.in_window.total())
+            .saturating_sub(self.usually_on_wire)
     }
 
     pub(super) fn has_waiters(&self) -> bool {

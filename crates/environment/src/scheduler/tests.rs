@@ -203,6 +203,36 @@ async fn a_lone_flood_over_a_slow_network_gets_its_room_if_the_machine_is_rarely
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_distant_flood_keeps_a_full_machine_busy_and_its_queue_short() {
+    // The machine ends one request in a millisecond, so its queue is in milliseconds too.
+    for (distance, light_clients, most_queued) in [(60, 0, 50), (60, 1, 25), (120, 0, 100)] {
+        let (mut rig, machine) = (Rig::full(), Arc::new(Semaphore::new(1)));
+        let light = rig.clients(light_clients, 20, (100, 100));
+        let queued = Done::default();
+        let longest = queued.clone();
+        let flood = rig.repeat(500, move |scheduler| {
+            let (machine, longest) = (machine.clone(), longest.clone());
+            async move {
+                let mut turn = turn(&scheduler, 1, 150, 0).await.unwrap();
+                sleep(distance * MILLI).await;
+                let arrived = Instant::now();
+                let _core = machine.acquire().await;
+                longest.fetch_max(arrived.elapsed().as_millis() as u64, Relaxed);
+                sleep(MILLI).await;
+                turn.was_on_wire(distance * MILLI);
+            }
+        });
+        sleep(5 * SECOND).await;
+        let [flood, light, queued] = rates([&flood, &light, &queued]).await;
+        assert!(
+            flood >= 950 && queued <= most_queued,
+            "{distance} ms: {flood} {queued}"
+        );
+        assert_eq!(light, 100 * light_clients as u64);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn requests_that_end_at_once_are_held_back_too() {
     let mut rig = Rig::full();
     rig.clients(1, 20, (100, 100));

@@ -18,6 +18,7 @@
 mod measure;
 mod subject;
 mod turn;
+mod wire;
 
 use std::sync::Arc;
 
@@ -212,14 +213,20 @@ impl Database {
                 counted.push(self.requests.begin_at(line.subject.kind(), now));
             }
             let results = match self.turn(call, &subjects).await {
-                Ok(turn) => {
+                Ok((mut turn, queued)) => {
                     let results = attempt(pass, positions).await;
+                    let sent = std::mem::replace(&mut now, Instant::now()) + queued;
+                    if let (Some(&first), Some(Ok(_))) = (subjects.first(), results.first()) {
+                        turn.note_wire(|| self.time_on_wire(first, now - sent));
+                    }
                     turn.end(&subjects, &results);
                     results
                 }
-                Err(error) => subjects.iter().map(|_| Err(error.clone())).collect(),
+                Err(error) => {
+                    now = Instant::now();
+                    subjects.iter().map(|_| Err(error.clone())).collect()
+                }
             };
-            now = Instant::now();
             let mut results = results.into_iter();
             for (line, counted) in lines.iter_mut().filter(|it| it.is_open()).zip(counted) {
                 let result = results.next().unwrap_or_else(missing);

@@ -110,6 +110,15 @@ fn flow(visit: &Visit, subject: Subject<'_>) -> Flow {
 pub(super) struct Admitted<'a>(Option<(&'a Visit, Lane, Turn)>);
 
 impl Admitted<'_> {
+    /// Tells the scheduler how long the operations were on the network.
+    pub(super) fn note_wire(&mut self, time: impl FnOnce() -> Option<Duration>) {
+        if let Some((_, _, turn)) = &mut self.0
+            && let Some(time) = time()
+        {
+            turn.was_on_wire(time);
+        }
+    }
+
     /// Charges what the operations have really cost. A large read keeps its turn while its answer is
     /// encoded.
     pub(super) fn end<T>(self, subjects: &[Subject<'_>], results: &[Attempted<T>]) {
@@ -204,14 +213,15 @@ impl Database {
         fitting.count().max(1)
     }
 
-    /// Waits until the operations of a part may run. Fails with `OVERLOADED` if that takes seconds.
+    /// Waits until the operations of a part may run, and says how long that took. Fails with
+    /// `OVERLOADED` after seconds.
     pub(super) async fn turn<'a>(
         &self,
         call: Call<'a>,
         subjects: &[Subject<'_>],
-    ) -> Result<Admitted<'a>, Error> {
+    ) -> Result<(Admitted<'a>, Duration), Error> {
         let (Some(visit), Some(&first)) = (call.caller.visit(), subjects.first()) else {
-            return Ok(Admitted(None));
+            return Ok((Admitted(None), Duration::ZERO));
         };
         visit.reads.lock().turn = None;
         let (table, in_batch) = (first.table(), visit.operation.is_batch());
@@ -223,7 +233,7 @@ impl Database {
             Use::Read => Cost::Known(scheduler.usual_cost(flow).map_or(sum, |it| it * count)),
             Use::Write => Cost::Known(sum),
         };
-        let mut turn = scheduler.try_turn(flow, cost);
+        let (mut turn, mut queued) = (scheduler.try_turn(flow, cost), Duration::ZERO);
         if turn.is_none() {
             // The wait must leave the time that a transaction needs.
             let least = self.options.timing.transactions.least;
@@ -233,7 +243,8 @@ impl Database {
                 .unwrap_or(call.deadline);
             let (begun, place) = (Instant::now(), self.place(first).unwrap_or(0));
             turn = Box::pin(scheduler.turn(flow, cost, place, deadline)).await;
-            visit.queued(begun.elapsed() * subjects.len() as u32);
+            queued = begun.elapsed();
+            visit.queued(queued * subjects.len() as u32);
         }
         let Some(mut turn) = turn else {
             return match first {
@@ -241,7 +252,7 @@ impl Database {
                 Subject::TransactWrite(_, (client, token))
                     if self.transactions.knows_token(client, token) =>
                 {
-                    Ok(Admitted(None))
+                    Ok((Admitted(None), queued))
                 }
                 _ => Err(too_many(table)),
             };
@@ -251,7 +262,7 @@ impl Database {
         } else if lane == Lane::BatchGet {
             turn.share_among(count);
         }
-        Ok(Admitted(Some((visit, lane, turn))))
+        Ok((Admitted(Some((visit, lane, turn))), queued))
     }
 
     /// A number for the shard of an item. The shards of one leader have neighbouring numbers.
