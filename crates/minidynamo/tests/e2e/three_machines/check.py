@@ -55,14 +55,17 @@ class Reader:
     """Types the page's blocks into one shell, in their order."""
 
     def __init__(self, page):
-        self.blocks = []
-        for section in page.split("\n## ")[1:]:
-            heading = section.split("\n", 1)[0]
-            self.blocks += [(heading, block) for block in re.findall(r"```sh\n(.*?)```", section, re.DOTALL)]
+        self.open(page)
         self.log = SITE / "shell.log"
         with self.log.open("w") as log:
             pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": log}
             self.shell = subprocess.Popen(["bash", "-e"], cwd=HOME, text=True, **pipes)
+
+    def open(self, page: str) -> None:
+        self.blocks = []
+        for section in page.split("\n## ")[1:]:
+            heading = section.split("\n", 1)[0]
+            self.blocks += [(heading, block) for block in re.findall(r"```sh\n(.*?)```", section, re.DOTALL)]
 
     def type(self, commands):
         """Runs commands that must succeed, and returns their output."""
@@ -186,7 +189,7 @@ def zookeeper_mode(machine):
     return mode and mode[1]
 
 
-def set_up(reader, servers):
+def prepare_machines(reader: Reader, servers: list[Machine]) -> None:
     reader.follow("Name the machines")
     reader.follow("Install the packages")
     reader.follow("Create certificates and keys")
@@ -196,6 +199,10 @@ def set_up(reader, servers):
     [setting] = re.findall(r"^\w+=file://.*\n", (ROOT / "docs/three-machines.md").read_text(), re.MULTILINE)
     (FOLDER / "backups.env").write_text(setting)
     servers[0].run("chown minidynamo: /var/backups/minidynamo")
+
+
+def set_up(reader, servers):
+    prepare_machines(reader, servers)
     status = reader.follow("Start the servers")
     for server in servers:
         assert f"{server.address}:7400" in status and f"{server.address}:7500" in status, status
@@ -365,16 +372,19 @@ def upgrade_and_purge(server):
     server.run("ls /etc/minidynamo/{key.pem,keys.toml} /var/lib/minidynamo/* /var/lib/minidynamo-zookeeper/myid")
 
 
-def check(binary, reader, servers, balancer):
+def build_and_boot(binary: Path, all_machines: list[Machine]) -> None:
     say("building the package")
     # The debug information would be copied a dozen times.
     subprocess.run(["strip", "-o", SITE / "stripped", binary], check=True)
     release = [sys.executable, ROOT / "scripts/release", "deb", "--binary", SITE / "stripped", "--out", HOME]
     with subprocess.Popen(release, env=os.environ | {"DPKG_DEB_COMPRESSOR_TYPE": "none"}) as build:
-        for machine in [*servers, balancer]:
+        for machine in all_machines:
             machine.boot()
     assert build.returncode == 0
 
+
+def check(binary, reader, servers, balancer):
+    build_and_boot(binary, [*servers, balancer])
     set_up(reader, servers)
     writer = Writer(key_in("shop.env"))
     survive_a_dead_machine(servers, writer)
@@ -406,7 +416,7 @@ def print_logs(reader, all_machines):
         print(f"\n--- {name} ---", *lines[-40:], sep="\n")
 
 
-def main():
+def main(follow_page):
     binary = Path(sys.argv[1]).resolve()
     if os.getpid() != 1 or os.environ.get("HOME") != str(HOME):
         if not machines.possible():
@@ -431,7 +441,7 @@ def main():
     balancer = Machine(BALANCER)
     reader = Reader((ROOT / "docs/three-machines.md").read_text())
     try:
-        check(binary, reader, servers, balancer)
+        follow_page(binary, reader, servers, balancer)
     except (Exception, SystemExit):
         print_logs(reader, [*servers, balancer])
         traceback.print_exc(file=sys.stdout)
@@ -440,4 +450,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(main(check))
