@@ -10,6 +10,9 @@ pub const DESCRIBE_CONTINUOUS_BACKUPS: &str = r#"{"ContinuousBackupsDescription"
 /// `DescribeLimits`: DynamoDB's defaults. This server does not limit throughput.
 pub const DESCRIBE_LIMITS: &str = r#"{"AccountMaxReadCapacityUnits":80000,"AccountMaxWriteCapacityUnits":80000,"TableMaxReadCapacityUnits":40000,"TableMaxWriteCapacityUnits":40000}"#;
 
+/// `ListGlobalTables`, which lists only those of version 2017.11.29.
+pub const LIST_GLOBAL_TABLES: &str = r#"{"GlobalTables":[]}"#;
+
 /// `DescribeEndpoints`: the address to which the client has sent the request.
 pub fn describe_endpoints(host: &str) -> String {
     json!({"Endpoints": [{"Address": host, "CachePeriodInMinutes": 1440}]}).to_string()

@@ -79,6 +79,8 @@ pub enum Exception {
     DuplicateItem,
     /// The resource has no policy.
     PolicyNotFound,
+    /// There is no such global table of version 2017.11.29.
+    GlobalTableNotFound,
     /// There is no such export.
     ExportNotFound,
     /// The token was used for another export.
@@ -303,6 +305,7 @@ impl Exception {
             Self::TransactionInProgress => (DYNAMODB, "TransactionInProgressException"),
             Self::IdempotentParameterMismatch => (DYNAMODB, "IdempotentParameterMismatchException"),
             Self::DuplicateItem => (DYNAMODB, "DuplicateItemException"),
+            Self::GlobalTableNotFound => (DYNAMODB, "GlobalTableNotFoundException"),
             Self::PolicyNotFound => (DYNAMODB, "PolicyNotFoundException"),
             Self::ExportNotFound => (DYNAMODB, "ExportNotFoundException"),
             Self::ExportConflict => (DYNAMODB, "ExportConflictException"),

@@ -46,6 +46,7 @@ operations! {
     BatchGetItem,
     BatchWriteItem,
     CreateBackup,
+    CreateGlobalTable,
     CreateTable,
     DeleteBackup,
     DeleteItem,
@@ -55,6 +56,8 @@ operations! {
     DescribeContributorInsights,
     DescribeEndpoints,
     DescribeExport,
+    DescribeGlobalTable,
+    DescribeGlobalTableSettings,
     DescribeImport,
     DescribeKinesisStreamingDestination,
     DescribeLimits,
@@ -72,6 +75,7 @@ operations! {
     ImportTable,
     ListBackups,
     ListExports,
+    ListGlobalTables,
     ListImports,
     ListStreams,
     ListTables,
@@ -87,6 +91,8 @@ operations! {
     TransactWriteItems,
     UntagResource,
     UpdateContinuousBackups,
+    UpdateGlobalTable,
+    UpdateGlobalTableSettings,
     UpdateItem,
     UpdateTable,
     UpdateTimeToLive,
@@ -131,6 +137,8 @@ impl OperationName {
             | Self::DescribeContributorInsights
             | Self::DescribeEndpoints
             | Self::DescribeExport
+            | Self::DescribeGlobalTable
+            | Self::DescribeGlobalTableSettings
             | Self::DescribeImport
             | Self::DescribeKinesisStreamingDestination
             | Self::DescribeLimits
@@ -146,6 +154,7 @@ impl OperationName {
             | Self::GetShardIterator
             | Self::ListBackups
             | Self::ListExports
+            | Self::ListGlobalTables
             | Self::ListImports
             | Self::ListStreams
             | Self::ListTables
@@ -160,6 +169,7 @@ impl OperationName {
             | Self::TransactWriteItems
             | Self::UpdateItem => Right::Write,
             Self::CreateBackup
+            | Self::CreateGlobalTable
             | Self::CreateTable
             | Self::DeleteBackup
             | Self::DeleteTable
@@ -168,6 +178,8 @@ impl OperationName {
             | Self::UpdateContinuousBackups
             | Self::TagResource
             | Self::UntagResource
+            | Self::UpdateGlobalTable
+            | Self::UpdateGlobalTableSettings
             | Self::UpdateTable
             | Self::UpdateTimeToLive => Right::Admin,
             Self::ExportTableToPointInTime | Self::ImportTable => Right::Operator,
@@ -200,7 +212,7 @@ pub fn tables(request: &Json<'_>) -> BTreeSet<String> {
             names.insert(table.map_or_else(|_| name.to_owned(), String::from));
         }
     };
-    for member in ["TableName", "ResourceArn"] {
+    for member in ["TableName", "GlobalTableName", "ResourceArn"] {
         request.get(member).into_iter().for_each(&mut add);
     }
     for member in ["StreamArn", "ShardIterator"] {
@@ -262,8 +274,8 @@ mod tests {
 
     #[test]
     fn an_operation_that_is_not_offered_is_named() {
-        let error = OperationName::from_target("DynamoDB_20120810.CreateGlobalTable");
-        let message = "The operation CreateGlobalTable is not supported by Mini-DynamoDB";
+        let error = OperationName::from_target("DynamoDB_20120810.PutResourcePolicy");
+        let message = "The operation PutResourcePolicy is not supported by Mini-DynamoDB";
         assert_eq!(error, Err(Error::new(Exception::UnknownOperation, message)));
     }
 

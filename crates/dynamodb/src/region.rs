@@ -1,6 +1,6 @@
 //! The region in ARNs.
 //!
-//! This server has no regions. But some libraries accept only ARNs with one of AWS's, such as the
+//! All regions see the same tables. But some libraries accept only ARNs with one of AWS's, such as the
 //! Kinesis adapter for streams. So a response names the region that its request was signed for.
 
 use http::HeaderMap;

@@ -21,7 +21,7 @@ use crate::table::{self, CreateTable, ListTables, Restore, UpdateTable};
 use crate::tags::{self, Resource, TagResource, UntagResource};
 use crate::transaction::{TransactGetItems, TransactWriteItems};
 use crate::write::WriteItem;
-use crate::{Error, OperationName as Name, Region, member};
+use crate::{Error, OperationName as Name, Region, member, off};
 
 /// A request that is valid, as far as that shows without its tables.
 #[expect(clippy::large_enum_variant, reason = "a get must not allocate")]
@@ -65,6 +65,9 @@ pub enum OnTables<'r> {
     DescribeOff(TableName, Option<&'r str>),
     /// With the ARN as the request spells it.
     GetResourcePolicy(Resource, &'r str),
+    /// A call about one global table of version 2017.11.29.
+    LegacyGlobalTable(TableName),
+    ListGlobalTables,
     DescribeLimits,
     DescribeEndpoints,
 }
@@ -84,7 +87,7 @@ pub enum OnBackups<'r> {
 }
 
 impl<'r> Request<'r> {
-    /// Only `local` takes replicas in other regions, and describes tables as encrypted.
+    /// Only `local` takes replicas in any region, and describes tables as encrypted.
     pub fn parse(
         operation: Name,
         json: &'r Json<'r>,
@@ -120,7 +123,9 @@ impl<'r> Request<'r> {
                 now_millis(),
                 local,
             )?)),
-            Name::UpdateTable => tables(T::Update(UpdateTable::parse_with(json, local)?)),
+            Name::UpdateTable => {
+                tables(T::Update(UpdateTable::parse_with(json, region, is_local)?))
+            }
             Name::DeleteTable => tables(T::Delete(name()?)),
             Name::DescribeTable => tables(T::Describe(name()?)),
             Name::ListTables => tables(T::List(ListTables::parse(json)?)),
@@ -146,6 +151,14 @@ impl<'r> Request<'r> {
                 let arn = member::text(json, "ResourceArn");
                 tables(T::GetResourcePolicy(resource()?, arn?.unwrap_or_default()))
             }
+            Name::CreateGlobalTable
+            | Name::DescribeGlobalTable
+            | Name::DescribeGlobalTableSettings
+            | Name::UpdateGlobalTable
+            | Name::UpdateGlobalTableSettings => {
+                tables(T::LegacyGlobalTable(off::global_table_name(json)?))
+            }
+            Name::ListGlobalTables => tables(T::ListGlobalTables),
             Name::DescribeLimits => tables(T::DescribeLimits),
             Name::DescribeEndpoints => tables(T::DescribeEndpoints),
 

@@ -14,6 +14,7 @@ use crate::{Error, Exception, Region};
 mod create;
 mod description;
 mod encryption;
+pub mod global;
 mod indexes;
 mod keys;
 mod list;
@@ -24,6 +25,7 @@ mod settings;
 mod tests;
 mod update;
 mod vector_indexes;
+mod zones;
 
 pub use create::CreateTable;
 pub use description::{Sizes, response, response_in};
@@ -34,6 +36,7 @@ pub use restore::{Restore, RestoreSource};
 pub(crate) use settings::{merge, stored};
 pub use update::UpdateTable;
 pub use vector_indexes::vector_index_definition;
+pub use zones::Zones;
 
 /// The `TableName` of a request about a table.
 pub fn name(request: &Json<'_>) -> Result<TableName, Error> {
@@ -104,16 +107,17 @@ const UNSUPPORTED: [&str; 7] = [
     "ResourcePolicy",
 ];
 
-/// `local` takes the members for replicas.
-fn refuse_unsupported(request: &Json<'_>, is_local: bool) -> Result<(), Error> {
+fn refuse_unsupported(request: &Json<'_>, takes_replicas: bool) -> Result<(), Error> {
     match UNSUPPORTED
         .iter()
-        .filter(|member| !is_local || !replicas::MEMBERS.contains(member))
+        .filter(|member| !takes_replicas || !replicas::MEMBERS.contains(member))
         .find(|member| request.get(member).is_some())
     {
-        Some(member) => Err(Error::invalid_value(&format!(
-            "this server does not support {member}"
-        ))),
+        Some(member) => Err(unsupported(member)),
         None => Ok(()),
     }
+}
+
+fn unsupported(what: &str) -> Error {
+    Error::invalid_value(&format!("this server does not support {what}"))
 }

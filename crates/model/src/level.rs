@@ -38,8 +38,10 @@ impl Level {
     pub const VECTORS: Self = Self(11);
     /// Data nodes report holes, and stop a damaged replica for its replacement.
     pub const HOLES: Self = Self(12);
+    /// Tables can have replicas in regions, which routers guard.
+    pub const REGIONS: Self = Self(13);
     /// The level of this version.
-    pub const CURRENT: Self = Self::HOLES;
+    pub const CURRENT: Self = Self::REGIONS;
 }
 
 impl Default for Level {

@@ -164,9 +164,15 @@ pub struct TableSettings {
     #[serde(default)]
     pub tags: BTreeMap<String, String>,
     /// Settings of DynamoDB without an effect here, such as the billing mode. `DescribeTable`
-    /// returns them. JSON.
+    /// returns them. Also the [regions](Self::REGIONS) of a global table. JSON.
     #[serde(default)]
     pub description: String,
+}
+
+impl TableSettings {
+    /// The JSON pointer to a global table's regions in the description. A field of their own would
+    /// change the format in which data nodes keep the settings.
+    pub const REGIONS: &str = "/GlobalTable/Cluster";
 }
 
 impl Default for TableSettings {

@@ -2469,6 +2469,36 @@ catalogue! {
         needs: "a caller with policies or a temporary key",
         caught_by: Test("dynamodb"),
     }
+    GlobalTableDeleted "global-table-deleted" {
+        mistake: "`DeleteTable` deletes a table that has replicas in other regions.",
+        violates: "no region loses its table or its backups through another one",
+        needs: "a global table",
+        caught_by: Test("dynamodb"),
+    }
+    RemovedRegionDecides "removed-region-decides" {
+        mistake: "A region whose replica was deleted can still delete the table.",
+        violates: "no region loses its table or its backups through another one",
+        needs: "a global table",
+        caught_by: Test("dynamodb"),
+    }
+    RegionWishesForAll "region-wishes-for-all" {
+        mistake: "One region turns off the protection or the backups that another one wants.",
+        violates: "no region loses its table or its backups through another one",
+        needs: "a global table",
+        caught_by: Test("dynamodb"),
+    }
+    ProtectedReplicaDeleted "protected-replica-deleted" {
+        mistake: "A replica is deleted despite its deletion protection.",
+        violates: "no region loses its table or its backups through another one",
+        needs: "a global table",
+        caught_by: Test("dynamodb"),
+    }
+    ReplicaWithoutVoter "replica-without-voter" {
+        mistake: "A table gets a replica although one zone has the majority of a shard.",
+        violates: "a global table survives the loss of a region",
+        needs: "a global table",
+        caught_by: Test("dynamodb"),
+    }
     CutKeyFileWidens "cut-key-file-widens" {
         mistake: "A key or role that is cut off is accepted.",
         violates: "rights hold",

@@ -15,7 +15,7 @@
 //! | field | present |
 //! |---|---|
 //! | `nodes`, `shards` | always; the shards in the order of their hash ranges |
-//! | `settings` | only if they are not the default: the key attributes, protection, tags, … |
+//! | `settings` | only if they are not the default: the key attributes, protection, tags, … With regions, the record has format 5 |
 //! | `settings_version` | only if the settings were changed |
 //! | `features`, `configured` | only with indexes, streams or expiry, or in a marked index table: what is wanted, and which version of it all shards have |
 //! | `backups` | only with an archive, or while the table is loading. The record then has format 2 |
@@ -48,6 +48,8 @@ const FORMAT_WITH_SECTIONS: u32 = 3;
 /// The format of a record with a vector index. An older controller would not see the index, and
 /// would delete its index table.
 const FORMAT_WITH_VECTORS: u32 = 4;
+/// The format of a record with regions. An older router would let one region delete the table.
+const FORMAT_WITH_REGIONS: u32 = 5;
 
 #[derive(Serialize, Deserialize)]
 struct Encoded {
@@ -91,13 +93,18 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
+fn has_regions(settings: &TableSettings) -> bool {
+    let description = serde_json::from_str::<serde_json::Value>(&settings.description);
+    description.is_ok_and(|it| it.pointer(TableSettings::REGIONS).is_some())
+}
+
 impl Record for Table {
     fn encode(&self) -> Bytes {
         to_json(&Encoded::from(self))
     }
 
     fn decode_content(data: &[u8]) -> Result<Self, RecordFault> {
-        let table = Self::try_from(from_json_up_to::<Encoded>(FORMAT_WITH_VECTORS, data)?)?;
+        let table = Self::try_from(from_json_up_to::<Encoded>(FORMAT_WITH_REGIONS, data)?)?;
         if table.features.has_damaged_section() {
             return Err(RecordFault::Malformed(
                 "a section can't be decoded".to_owned(),
@@ -155,7 +162,9 @@ impl From<&Table> for Encoded {
         let backups = table.features.backups.clone();
         let sections = table.features.encode_sections();
         Self {
-            format: if sections.contains_key(&model::Level::VECTORS) {
+            format: if has_regions(&table.settings) {
+                FORMAT_WITH_REGIONS
+            } else if sections.contains_key(&model::Level::VECTORS) {
                 FORMAT_WITH_VECTORS
             } else if !sections.is_empty() {
                 FORMAT_WITH_SECTIONS
@@ -341,6 +350,16 @@ mod tests {
             std::str::from_utf8(&table.encode()).unwrap(),
             r#"{"format":1,"id":"00000000000000aa","name":"people","state":"available","replicas":3,"created_millis":1700000000000,"nodes":["0000000000000001","0000000000000002","0000000000000003","0000000000000004"],"shards":[[0,1,2],[1,2,3]]}"#
         );
+    }
+
+    #[test]
+    fn only_the_regions_of_a_cluster_hide_a_record_from_older_versions() {
+        for (member, format) in [("Regions", 1), ("Cluster", 5)] {
+            let mut table = table(1, 3, 3);
+            table.settings.description = format!(r#"{{"GlobalTable":{{"{member}":{{}}}}}}"#);
+            assert_eq!(Encoded::from(&table).format, format);
+            assert_eq!(Table::decode("/", &table.encode()), Ok(table));
+        }
     }
 
     #[test]

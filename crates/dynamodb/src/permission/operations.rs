@@ -6,7 +6,7 @@ use crate::backup::BackupArn;
 use crate::job::Kind;
 use crate::request::{OnBackups, OnItems, OnTables, Request};
 use crate::stream::StreamName;
-use crate::table::{CreateTable, Restore, RestoreSource};
+use crate::table::{CreateTable, Restore, RestoreSource, UpdateTable};
 use crate::{OperationName as Name, tags};
 
 /// What a restore needs on its new table.
@@ -75,12 +75,17 @@ fn of_tables(operation: Name, request: &OnTables<'_>) -> Vec<Need> {
     let retag = |resource, subject| with_own_tags(tagged(resource).about(subject));
     vec![match request {
         On::Create(new) => return of_new_table(new),
-        On::Update(it) => on(&it.name),
+        On::Update(it) => return of_update(it),
         On::UpdateTimeToLive(it) => on(&it.name),
-        On::Delete(table) | On::Describe(table) | On::DescribeTimeToLive(table) => on(table),
+        On::Delete(table)
+        | On::Describe(table)
+        | On::DescribeTimeToLive(table)
+        | On::LegacyGlobalTable(table) => on(table),
         On::DescribeOff(table, index) => on(table).in_index(*index),
         On::List(_) => Need::of_list_tables(),
-        On::DescribeEndpoints | On::DescribeLimits => Need::own(operation, None).on(Resource::Any),
+        On::DescribeEndpoints | On::DescribeLimits | On::ListGlobalTables => {
+            Need::own(operation, None).on(Resource::Any)
+        }
         On::GetResourcePolicy(resource, _) | On::ListTags(resource, _) => tagged(resource),
         On::Tag(it) => return retag(&it.resource, Subject::Tags(it.tags.clone())),
         On::Untag(it) => return retag(&it.resource, Subject::RemovedTags(it.keys.clone())),
@@ -112,6 +117,13 @@ fn of_backups(operation: Name, request: &OnBackups<'_>) -> Vec<Need> {
         On::ListJobs(it) if it.table.is_none() => list(None).on(Resource::Any),
         On::ListJobs(it) => list(it.table.clone()),
     }]
+}
+
+fn of_update(update: &UpdateTable) -> Vec<Need> {
+    let further = |action| Need::new(action, Some(update.name.clone()), Right::Admin);
+    let mut needs = vec![Need::of_table(Name::UpdateTable, update.name.clone())];
+    needs.extend(update.further_actions().map(further));
+    needs
 }
 
 fn of_new_table(new: &CreateTable) -> Vec<Need> {

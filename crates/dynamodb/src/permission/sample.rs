@@ -9,8 +9,10 @@ use crate::OperationName as Name;
 use crate::access::Right;
 
 /// The actions that are no operations.
-const OTHER_ACTIONS: [(&str, Right); 5] = [
+const OTHER_ACTIONS: [(&str, Right); 7] = [
     ("ConditionCheckItem", Right::Write),
+    ("CreateTableReplica", Right::Admin),
+    ("DeleteTableReplica", Right::Admin),
     ("PartiQLDelete", Right::Write),
     ("PartiQLInsert", Right::Write),
     ("PartiQLSelect", Right::Read),
@@ -28,7 +30,9 @@ pub fn sample(action: &str, resource: &str, key: Option<&str>) -> Result<Need, S
     let mut need = Need::new(format!("dynamodb:{name}"), None, right);
     match name {
         "ListTables" => return Ok(Need::of_list_tables()),
-        "DescribeEndpoints" | "DescribeLimits" => return Ok(need.on(Resource::Any)),
+        "DescribeEndpoints" | "DescribeLimits" | "ListGlobalTables" => {
+            return Ok(need.on(Resource::Any));
+        }
         "ListStreams" if table.parse::<TableName>().is_err() => return Ok(need.on(Resource::Any)),
         _ => {}
     }

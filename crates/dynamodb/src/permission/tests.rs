@@ -545,6 +545,8 @@ fn operations_have_their_actions_resources_and_rights() {
         ListTagsOfResource 'ResourceArn':'ARN:shop/STREAM' => ListTagsOfResource shop/STREAM read
         Scan 'TableName':'arn:aws:dynamodb:eu-west-1:1:table/shop','IndexName':'by-g' => Scan shop/index/by-g read
         UpdateTable SHOP,'DeletionProtectionEnabled':true => UpdateTable shop admin
+        UpdateTable SHOP,'ReplicaUpdates':[{'Create':{'RegionName':'b'}}] => UpdateTable shop admin, CreateTableReplica shop admin
+        UpdateTable SHOP,'ReplicaUpdates':[{'Delete':{'RegionName':'b'}}] => UpdateTable shop admin, DeleteTableReplica shop admin
         TransactWriteItems 'TransactItems':[{'ConditionCheck':{SHOP,'Key':OWN,'ConditionExpression':'a = g'}}] => ConditionCheckItem shop write
         ExecuteTransaction 'TransactStatements':[{'Statement':'EXISTS(SELECT * FROM one WHERE p=1)'},{'Statement':'DELETE FROM two WHERE p=1'}] => PartiQLSelect one write, PartiQLDelete two write
     ";

@@ -28,8 +28,8 @@ pub struct CreateTable {
 }
 
 impl CreateTable {
-    /// Refuses what this server does not do, such as global tables. Settings of capacity, costs and
-    /// encryption have no effect, but are accepted and described.
+    /// Refuses what this server does not do, such as a resource policy. Settings of capacity, costs
+    /// and encryption have no effect, but are accepted and described.
     pub fn parse(request: &Json<'_>, now_millis: u64) -> Result<Self, Error> {
         Self::parse_with(request, now_millis, None)
     }

@@ -8,7 +8,7 @@ use model::{Features, GlobalIndex, Index, Projected, Table, TableId, TableState}
 use serde_json::{Value, json};
 
 use super::settings::{ON_DEMAND_SINCE, decreases_today, merge, stored};
-use super::{arn_in, encryption, indexes, keys, replicas, restore, vector_indexes};
+use super::{arn_in, encryption, global, indexes, keys, replicas, restore, vector_indexes};
 use crate::operation::OperationName;
 use crate::{Region, stream, tags};
 
@@ -109,7 +109,7 @@ pub(crate) fn description(
 ) -> Value {
     let (settings, features) = (&table.settings, &table.features);
     let mut description = json!({
-        "DeletionProtectionEnabled": settings.protected,
+        "DeletionProtectionEnabled": global::is_protected(table, region),
         "ItemCount": sizes.table.0,
         "TableArn": arn_in(&table.name, region),
         "TableId": uuid(table.id),

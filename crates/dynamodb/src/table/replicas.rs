@@ -1,4 +1,4 @@
-//! Global tables in `minidynamo local`.
+//! The replicas of global tables. A cluster adds [more rules](super::global) than `local` has.
 //!
 //! All regions share one table, so a replica is only an entry in its stored description. The region
 //! that made the table global has an entry too. Each region sees the entries of the others.
@@ -14,7 +14,7 @@ use crate::error::{MAX_QUOTED_BYTES, shortened};
 use crate::stream::StreamSpecification;
 use crate::{Error, Region};
 
-const UPDATES: &str = "ReplicaUpdates";
+pub(super) const UPDATES: &str = "ReplicaUpdates";
 const CONSISTENCY: &str = "MultiRegionConsistency";
 const WITNESS_UPDATES: &str = "GlobalTableWitnessUpdates";
 /// The members of a request that this module reads.
@@ -53,7 +53,7 @@ pub(super) struct ReplicaChanges {
     witnesses: Vec<Action>,
     consistency: Option<&'static str>,
     /// The request's region.
-    own: String,
+    pub(super) own: String,
 }
 
 impl ReplicaChanges {
@@ -68,6 +68,27 @@ impl ReplicaChanges {
         constraints.check()?;
         changes.check()?;
         Ok((!changes.replicas.is_empty()).then_some(changes))
+    }
+
+    pub(super) fn creates(&self) -> bool {
+        creates(&self.replicas)
+    }
+
+    pub(super) fn deletes(&self) -> bool {
+        let mut actions = self.replicas.iter().chain(&self.witnesses);
+        actions.any(|it| it.verb == Verb::Delete)
+    }
+
+    /// Those that get a replica or the witness.
+    pub(super) fn new_regions(&self) -> impl Iterator<Item = &str> {
+        let actions = self.replicas.iter().chain(&self.witnesses);
+        let new = actions.filter(|it| it.verb == Verb::Create);
+        new.map(|it| it.region.as_str())
+    }
+
+    /// Whether the request or the table's stored description says so.
+    pub(super) fn is_strong(&self, stored: &Value) -> bool {
+        self.consistency == Some("STRONG") || stored[STORED][CONSISTENCY] == "STRONG"
     }
 
     fn check(&self) -> Result<(), Error> {
@@ -119,7 +140,7 @@ impl ReplicaChanges {
         now_millis: u64,
     ) -> Result<(), Error> {
         let mut stored = stored(settings);
-        let is_new = stored[STORED].is_null();
+        let is_new = stored[STORED][REGIONS].is_null();
         // A request without a region, such as that of `import`, names all regions itself.
         let has_region = self.own != Region::default().name();
         if is_new && creates(&self.replicas) {
@@ -142,7 +163,7 @@ impl ReplicaChanges {
         for action in &self.witnesses {
             action.apply_to_witness(&mut stored)?;
         }
-        let count = regions(&stored).count() + usize::from(stored[STORED][WITNESS].is_string());
+        let count = regions(&stored).count() + usize::from(witness(&stored).is_some());
         let fewest = STRONG_REGIONS - usize::from(!has_region);
         if is_strong && creates(&self.replicas) && !(fewest..=STRONG_REGIONS).contains(&count) {
             return Err(Error::validation(
@@ -323,6 +344,11 @@ pub(crate) fn regions(stored: &Value) -> impl Iterator<Item = (&String, &Value)>
     stored[STORED][REGIONS].as_object().into_iter().flatten()
 }
 
+/// The region of its witness.
+pub(super) fn witness(stored: &Value) -> Option<&str> {
+    stored[STORED][WITNESS].as_str()
+}
+
 /// Gives one region its own key, or all regions the default one.
 pub(super) fn set_key(stored: &mut Value, region: &str, key: Option<&str>) {
     let changed = regions(stored).filter(|it| key.is_none() || it.0 == region);
@@ -337,7 +363,7 @@ pub(super) fn set_key(stored: &mut Value, region: &str, key: Option<&str>) {
 /// Replicas with eventual consistency get their writes from the stream.
 pub(super) fn check_stream(settings: &TableSettings, features: &Features) -> Result<(), Error> {
     let group = &stored(settings)[STORED];
-    if !group.is_null() && group[CONSISTENCY] != "STRONG" && !has_stream(features) {
+    if !group[REGIONS].is_null() && group[CONSISTENCY] != "STRONG" && !has_stream(features) {
         return Err(Error::validation(
             "Disabling Stream is not allowed for a Global Table replica.",
         ));
@@ -353,7 +379,8 @@ pub(super) fn describe(
     own: Region<'_>,
 ) {
     let group = &stored[STORED];
-    if group.is_null() {
+    merge(description, &json!({ STORED: null }));
+    if group[REGIONS].is_null() {
         return;
     }
     let others = regions(stored).filter(|it| it.0 != own.name());
@@ -375,9 +402,8 @@ pub(super) fn describe(
         merge(&mut replica, &state);
         replica
     });
-    let witness = group[WITNESS].as_str();
+    let witness = witness(stored);
     let members = json!({
-        STORED: null,
         "GlobalTableVersion": "2019.11.21",
         "GlobalTableWitnesses": witness.map(|it| json!([{"RegionName": it, "WitnessStatus": "ACTIVE"}])),
         CONSISTENCY: group[CONSISTENCY],

@@ -19,7 +19,7 @@ pub(super) const ON_DEMAND_SINCE: &str = "LastUpdateToPayPerRequestDateTime";
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Changes {
     billing_mode: Option<&'static str>,
-    protected: Option<bool>,
+    pub(super) protected: Option<bool>,
     /// A patch for the stored members of the description, see [`merge`].
     description: Value,
 }

@@ -9,6 +9,7 @@ use super::*;
 use crate::operation::OperationName;
 use crate::tags;
 
+mod cluster;
 mod local;
 mod vector_indexes;
 mod vector_writes;

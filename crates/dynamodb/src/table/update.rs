@@ -5,10 +5,10 @@ use model::{Table, TableName};
 use super::encryption::Encryption;
 use super::indexes::IndexUpdate;
 use super::keys::Definitions;
-use super::refuse_unsupported;
 use super::replicas::{self, ReplicaChanges};
 use super::settings::Changes;
 use super::vector_indexes::{self, VectorIndexUpdate};
+use super::{Zones, global, refuse_unsupported};
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
 use crate::stream::StreamSpecification;
@@ -37,6 +37,8 @@ pub struct UpdateTable {
     indexes: Vec<IndexUpdate>,
     vectors: Vec<VectorIndexUpdate>,
     stream: Option<StreamSpecification>,
+    /// The request's region.
+    region: String,
     is_local: bool,
     encryption: Option<Encryption>,
     replicas: Option<ReplicaChanges>,
@@ -45,11 +47,15 @@ pub struct UpdateTable {
 impl UpdateTable {
     /// Checks everything that does not depend on the table's present settings.
     pub fn parse(request: &Json<'_>) -> Result<Self, Error> {
-        Self::parse_with(request, None)
+        Self::parse_with(request, Region::default(), false)
     }
 
-    /// With its region, `local` also describes replicas and encryption as DynamoDB does.
-    pub(crate) fn parse_with(request: &Json<'_>, local: Option<Region<'_>>) -> Result<Self, Error> {
+    /// `local` takes replicas in any region, and describes encryption as DynamoDB does.
+    pub(crate) fn parse_with(
+        request: &Json<'_>,
+        region: Region<'_>,
+        is_local: bool,
+    ) -> Result<Self, Error> {
         let mut constraints = Constraints::default();
         let member = Member::request(request);
         let changes = Changes::parse(&member, &mut constraints)?;
@@ -59,14 +65,16 @@ impl UpdateTable {
         let stream = StreamSpecification::parse(&member, &mut constraints)?;
         let name = constraints.table_name(&member)?;
 
-        refuse_unsupported(request, local.is_some())?;
-        let (encryption, replicas) = match local {
-            Some(region) => (
-                Encryption::parse(&member, region)?,
-                ReplicaChanges::parse(&member, region)?,
-            ),
-            None => (None, None),
+        // `import` tells `local` from a cluster by the answer to an empty list.
+        let has_updates =
+            matches!(request.get(replicas::UPDATES), Some(Json::Array(it)) if !it.is_empty());
+        refuse_unsupported(request, is_local || has_updates)?;
+        let encryption = if is_local {
+            Encryption::parse(&member, region)?
+        } else {
+            None
         };
+        let replicas = ReplicaChanges::parse(&member, region)?;
         IndexUpdate::refuse_duplicates(&indexes)?;
         let online = indexes.iter().filter(|it| it.changes_features()).count() + vectors.len();
         if online > 0 && stream.is_some() {
@@ -108,10 +116,29 @@ impl UpdateTable {
             indexes,
             vectors,
             stream,
-            is_local: local.is_some(),
+            region: region.name().to_owned(),
+            is_local,
             encryption,
             replicas,
         })
+    }
+
+    fn replicas_on_cluster(&self) -> Option<&ReplicaChanges> {
+        self.replicas.as_ref().filter(|_| !self.is_local)
+    }
+
+    /// The actions that a policy must allow besides `UpdateTable`.
+    pub(crate) fn further_actions(&self) -> impl Iterator<Item = &'static str> {
+        let has = |verb: fn(&ReplicaChanges) -> bool| self.replicas_on_cluster().is_some_and(verb);
+        let create = has(ReplicaChanges::creates).then_some("dynamodb:CreateTableReplica");
+        let delete = has(ReplicaChanges::deletes).then_some("dynamodb:DeleteTableReplica");
+        create.into_iter().chain(delete)
+    }
+
+    /// Refuses replicas that the cluster can't give this table. It precedes [`Self::apply`].
+    pub fn check_zones(&self, table: &Table, zones: &Zones<'_>) -> Result<(), Error> {
+        let replicas = self.replicas_on_cluster();
+        replicas.map_or(Ok(()), |it| zones.check(it, table))
     }
 
     /// Changes the table's settings and features.
@@ -142,15 +169,21 @@ impl UpdateTable {
             .check_kinds(&table.settings.schema, features)?;
         if let Some(stream) = &self.stream {
             stream.apply(&table.name, features, now_millis)?;
-            if self.is_local {
-                replicas::check_stream(&table.settings, features)?;
+            if self.is_local || global::has_regions(table) {
+                replicas::check_stream(&table.settings, &table.features)?;
             }
         }
-        if let Some(replicas) = &self.replicas {
-            replicas.apply(&table.name, &mut table.settings, features, now_millis)?;
+        if let Some(is_on) = self.changes.protected {
+            global::wish_protection(table, &self.region, is_on)?;
         }
-        if *features != before {
-            features.version = features.next_version(now_millis);
+        if let Some(replicas) = self.replicas_on_cluster() {
+            global::change_replicas(replicas, table, now_millis)?;
+        } else if let Some(replicas) = &self.replicas {
+            let (settings, features) = (&mut table.settings, &mut table.features);
+            replicas.apply(&table.name, settings, features, now_millis)?;
+        }
+        if table.features != before {
+            table.features.version = table.features.next_version(now_millis);
         }
         Ok(())
     }

@@ -73,6 +73,18 @@ pub struct Settings {
     )]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fresh_index_reads: Option<bool>,
+    /// Accept global tables with eventual consistency, and run them as strong ones: a region that is
+    /// cut off takes no writes
+    #[arg(
+        long,
+        value_name = "BOOL",
+        num_args = 0..=1,
+        default_missing_value = "true",
+        env = "MINIDYNAMO_EVENTUAL_AS_STRONG",
+        hide_env = true
+    )]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub eventual_as_strong: Option<bool>,
 }
 
 /// An address, or `off`.
@@ -172,6 +184,7 @@ impl Settings {
             access_keys: access_keys.map(Arc::new),
             default_shards: self.default_shards,
             default_replicas: self.default_replicas,
+            eventual_as_strong: self.eventual_as_strong.unwrap_or(false),
             sources: Sources {
                 any_host: insecure,
                 pages: Vec::new(),

@@ -185,6 +185,7 @@ mod tests {
                 default_shards: Some(1),
                 default_replicas: Some(3),
                 fresh_index_reads: Some(true),
+                eventual_as_strong: Some(true),
             },
             backup: backup::Settings {
                 store: Some(String::new()),

@@ -16,6 +16,7 @@ mod dev;
 mod disks;
 mod dynamodb;
 mod failover;
+mod global_tables;
 mod import;
 mod large_values;
 mod leases;

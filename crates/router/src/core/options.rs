@@ -23,6 +23,7 @@ pub const DEFAULT_SPLIT_BYTES: u64 = 2 << 30;
 
 /// How a router speaks DynamoDB's protocol.
 #[derive(Debug, Clone)]
+#[allow(clippy::struct_excessive_bools)] // They are independent settings.
 pub struct DynamoDb {
     /// The address to listen on for HTTP. Port 0 selects any free port.
     pub listen: SocketAddr,
@@ -35,6 +36,8 @@ pub struct DynamoDb {
     pub default_shards: Option<u32>,
     /// The replicas of each of its shards. `None`: by the size of the cluster.
     pub default_replicas: Option<u32>,
+    /// A request for a replica with eventual consistency is accepted, and gets a strong one.
+    pub eventual_as_strong: bool,
     /// The requests that are served without access keys.
     pub sources: Sources,
     /// Behaves like DynamoDB Local where that differs from DynamoDB: `GET /` gets status 400, and
@@ -53,6 +56,7 @@ impl DynamoDb {
             access_keys: None,
             default_shards: None,
             default_replicas: None,
+            eventual_as_strong: false,
             sources: Sources::default(),
             is_local: false,
             opens_later: false,

@@ -1,7 +1,9 @@
 //! Deletes a table: sets it to `deleting`, which can't be undone, once its [backups](deletion) allow
 //! that. Then waits until the controller has removed it.
 
-use api::Error;
+use ::dynamodb::Region;
+use ::dynamodb::table::global;
+use api::{Error, Reason};
 use coordination::registry::{self, Error as RegistryError};
 use model::{Table, TableId, TableName, TableState};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -21,18 +23,20 @@ pub(crate) async fn delete(
     wait: Wait,
     deadline: Instant,
 ) -> Result<(), Error> {
-    delete_judged(admin, name, Judged::ByName, wait, deadline).await
+    let client = (Judged::ByName, Region::default());
+    delete_judged(admin, name, client, wait, deadline).await
 }
 
-/// The same for a client, whose policies may have allowed only one table of this name.
+/// The same for a client, whose policies may have allowed only one table of this name. The region
+/// is that of its signature.
 pub(crate) async fn delete_judged(
     admin: &Admin,
     name: &TableName,
-    judged: Judged,
+    client: (Judged, Region<'_>),
     wait: Wait,
     deadline: Instant,
 ) -> Result<(), Error> {
-    let id = begin(admin, name, judged, deadline).await?;
+    let id = begin(admin, name, client, deadline).await?;
     match wait {
         Wait::No => {}
         // `gone` asks all data nodes for the reason shortly before its own deadline. That is not
@@ -51,11 +55,11 @@ pub(crate) async fn delete_judged(
 async fn begin(
     admin: &Admin,
     name: &TableName,
-    judged: Judged,
+    client: (Judged, Region<'_>),
     deadline: Instant,
 ) -> Result<TableId, Error> {
     let session = admin.sessions.connected()?;
-    let condemned = timeout_at(deadline, condemn(admin, &session, name, judged, deadline)).await;
+    let condemned = timeout_at(deadline, condemn(admin, &session, name, client, deadline)).await;
     let table = condemned.unwrap_or_else(|_| {
         Err(Error::outcome_unknown(format_args!(
             "ZooKeeper did not confirm the deletion of table {name} in time"
@@ -69,7 +73,7 @@ async fn condemn(
     admin: &Admin,
     session: &Session,
     name: &TableName,
-    judged: Judged,
+    (judged, region): (Judged, Region<'_>),
     deadline: Instant,
 ) -> Result<Table, Error> {
     let store = &*session.store;
@@ -87,6 +91,8 @@ async fn condemn(
         if was_outdated.map_err(unavailable)? {
             continue;
         }
+        global::check_deletion(&table.value, region)
+            .map_err(|it| Error::new(Reason::InvalidRequest, it.message).with("table", name))?;
         if table.value.settings.protected {
             let message = format!(
                 "table {name} is protected against deletion: switch that off with UpdateTable of \

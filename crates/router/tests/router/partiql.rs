@@ -415,9 +415,25 @@ async fn features_that_are_not_there_are_off() {
         let response = things.call(operation, &about("other")).await;
         assert_eq!(exception(&response), "ResourceNotFoundException");
     }
+    for (operation, expected) in [
+        ("CreateGlobalTable", "ValidationException"),
+        ("DescribeGlobalTable", "GlobalTableNotFoundException"),
+        (
+            "DescribeGlobalTableSettings",
+            "GlobalTableNotFoundException",
+        ),
+        ("UpdateGlobalTable", "GlobalTableNotFoundException"),
+        ("UpdateGlobalTableSettings", "GlobalTableNotFoundException"),
+    ] {
+        let request = json!({"GlobalTableName": "things"});
+        assert_eq!(exception(&things.call(operation, &request).await), expected);
+        let response = things.call(operation, &json!({})).await.to_string();
+        assert!(response.contains("at 'globalTableName'"), "{response}");
+    }
     for (operation, list) in [
         ("ListBackups", "BackupSummaries"),
         ("ListExports", "ExportSummaries"),
+        ("ListGlobalTables", "GlobalTables"),
         ("ListImports", "ImportSummaryList"),
     ] {
         assert_eq!(

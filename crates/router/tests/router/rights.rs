@@ -31,7 +31,12 @@ key = [
 const MILLIS: u64 = 1_000_000_000_000;
 
 /// The operations that name no table. Every key may call them.
-pub const WITHOUT_TABLE: [&str; 3] = ["DescribeEndpoints", "DescribeLimits", "ListTables"];
+pub const WITHOUT_TABLE: [&str; 4] = [
+    "DescribeEndpoints",
+    "DescribeLimits",
+    "ListGlobalTables",
+    "ListTables",
+];
 
 /// Valid requests of an operation for this table, and the right that they need.
 #[allow(clippy::too_many_lines)] // A list of cases.
@@ -140,6 +145,12 @@ pub fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
                 "KeySchema": [{"AttributeName": "p", "KeyType": "HASH"}],
             });
             (Admin, request)
+        }
+        "DescribeGlobalTable" | "DescribeGlobalTableSettings" => {
+            (Read, json!({"GlobalTableName": table}))
+        }
+        "CreateGlobalTable" | "UpdateGlobalTable" | "UpdateGlobalTableSettings" => {
+            (Admin, json!({"GlobalTableName": table}))
         }
         "DeleteTable" => (Admin, json!({"TableName": table})),
         "UpdateTable" => (

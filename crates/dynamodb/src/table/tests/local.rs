@@ -1,4 +1,4 @@
-//! Replicas and encryption, which only `local` describes.
+//! Replicas and encryption in `local`.
 
 use super::*;
 
@@ -18,7 +18,7 @@ fn new_table(changes: &Value) -> Result<Table, Error> {
 fn change(table: &mut Table, mut request: Value) -> Result<(), Error> {
     request["TableName"] = "people".into();
     let update = parse(
-        |it| UpdateTable::parse_with(it, Some(Region::new(HOME))),
+        |it| UpdateTable::parse_with(it, Region::new(HOME), true),
         &request,
     )?;
     let mut next = table.clone();
@@ -27,12 +27,12 @@ fn change(table: &mut Table, mut request: Value) -> Result<(), Error> {
     Ok(())
 }
 
-fn seen_from(region: &str, table: &Table) -> Value {
+pub(super) fn seen_from(region: &str, table: &Table) -> Value {
     let (sizes, region) = (Sizes::default(), Region::new(region));
     description(table, &table.features, "ACTIVE", &sizes, region, 1)
 }
 
-fn replica(verb: &str, region: &str) -> Value {
+pub(super) fn replica(verb: &str, region: &str) -> Value {
     json!({"ReplicaUpdates": [{verb: {"RegionName": region}}]})
 }
 

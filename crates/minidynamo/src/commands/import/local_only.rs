@@ -1,4 +1,4 @@
-//! Replicas and encryption, which only `minidynamo local` takes.
+//! Replicas and encryption, which an import sets only in `minidynamo local`.
 
 use client::Client;
 use serde_json::{Value, json};

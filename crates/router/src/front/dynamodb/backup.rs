@@ -39,8 +39,12 @@ impl Service {
                     Ok(described(self.find_backup(call, admin, &arn).await?).describe(region))
                 }
                 OnBackups::List(list) => self.list_backups(list, region, call).await,
-                OnBackups::DescribeRecovery(name) => self.describe_recovery(name, call).await,
-                OnBackups::UpdateRecovery(update) => self.update_recovery(update, call).await,
+                OnBackups::DescribeRecovery(name) => {
+                    self.describe_recovery(name, region, call).await
+                }
+                OnBackups::UpdateRecovery(update) => {
+                    self.update_recovery(update, region, call).await
+                }
                 OnBackups::Restore(restore) => self.restore(&restore, sources, region, call).await,
                 OnBackups::BeginJob(new) => Ok(job::described(
                     &self.begin_job(new, sources, call).await?,
@@ -139,25 +143,33 @@ impl Service {
         Ok(Backup::list(&page, has_more, region))
     }
 
-    async fn describe_recovery(&self, name: TableName, call: Call<'_>) -> Result<String, Failure> {
+    async fn describe_recovery(
+        &self,
+        name: TableName,
+        region: Region<'_>,
+        call: Call<'_>,
+    ) -> Result<String, Failure> {
         let table = self.find(call, &name, Right::Read).await?;
         let table = table.ok_or_else(|| table::not_found_for_backups(&name))?;
         let admin = self.database.admin(call, Some(&name), Right::Read)?;
         Ok(recovery(
-            continuous::describe(admin, &table.value, call.deadline).await,
+            continuous::describe(admin, &table.value, region, call.deadline).await,
         ))
     }
 
     async fn update_recovery(
         &self,
         UpdateContinuousBackups { table, days }: UpdateContinuousBackups,
+        region: Region<'_>,
         call: Call<'_>,
     ) -> Result<String, Failure> {
         let admin = self.admin_of(call, [&table])?;
         let table = (&table, call.caller.judged(table.as_str()));
         Ok(recovery(match days {
-            Some(days) => Some(continuous::turn_on(admin, table, days, call.deadline).await?),
-            None => continuous::turn_off(admin, table, call.deadline)
+            Some(days) => {
+                Some(continuous::turn_on(admin, table, region, days, call.deadline).await?)
+            }
+            None => continuous::turn_off(admin, table, region, call.deadline)
                 .await
                 .map(|()| None)?,
         }))

@@ -4,11 +4,13 @@ use std::sync::Arc;
 
 use ::dynamodb::access::Right;
 use ::dynamodb::request::OnTables;
-use ::dynamodb::table::{self, CreateTable, ListTables, Sizes, response_in};
+use ::dynamodb::table::{
+    self, CreateTable, ListTables, Sizes, UpdateTable, Zones, global, response_in,
+};
 use ::dynamodb::tags::{self, Resource, Tags};
 use ::dynamodb::{Error, Exception, OperationName, Region, constant, expiry, off};
 use api::Reason;
-use model::{Consistency, Features, Table, TableName, TableState};
+use model::{Consistency, Features, Level, Table, TableName, TableState};
 
 use super::error::Failure;
 use super::{Context, Service};
@@ -34,7 +36,7 @@ impl Service {
             OnTables::Create(new) => self.create_table(new, region, call).await?,
             OnTables::Delete(name) => self.delete_table(name, context).await?,
             OnTables::Update(update) => {
-                let change = |table: &mut Table| update.apply(table, now());
+                let change = |table: &mut Table| self.update_table(&update, table);
                 let changed = self.change(&update.name, &change, &table::not_found, call);
                 let (old, table) = changed.await?;
                 self.describe(&table, &old.value.features, context).await?
@@ -85,6 +87,12 @@ impl Service {
                 self.existing(call, &resource.table).await?;
                 return Err(off::no_policy(arn).into());
             }
+            OnTables::LegacyGlobalTable(name) => {
+                let right = context.operation.right();
+                self.database.permit(call, Some(name.as_str()), right)?;
+                return Err(off::legacy_global_table(context.operation, &name).into());
+            }
+            OnTables::ListGlobalTables => constant::LIST_GLOBAL_TABLES.into(),
             OnTables::DescribeLimits => constant::DESCRIBE_LIMITS.into(),
             OnTables::DescribeEndpoints => {
                 let address = context.http.map(|(headers, _)| constant::address(headers));
@@ -140,6 +148,22 @@ impl Service {
         ))
     }
 
+    fn update_table(&self, update: &UpdateTable, table: &mut Table) -> Result<(), Error> {
+        let snapshot = self.database.directory.snapshot();
+        let options = self.database.options.dynamodb.as_ref();
+        let (members, indexes) = (snapshot.members.values(), table.features.global.iter());
+        let indexes = indexes.flat_map(|it| [it.serving, it.building]);
+        let zones = Zones {
+            members: members.map(|it| (it.id, it.zone.as_deref())).collect(),
+            index_tables: indexes
+                .filter_map(|id| Some(&snapshot.by_id(id?)?.value))
+                .collect(),
+            eventual_as_strong: options.is_some_and(|it| it.eventual_as_strong),
+        };
+        update.check_zones(table, &zones)?;
+        update.apply(table, self.database.now_millis())
+    }
+
     /// Usually returns when the table is gone.
     async fn delete_table(
         &self,
@@ -155,6 +179,8 @@ impl Service {
             TableState::Creating => return Err(table::being_created(&name).into()),
             TableState::Deleting => return Err(table::being_deleted(&name).into()),
             TableState::Available if entry.value.settings.protected => {
+                // The protection may be that of another region.
+                global::check_deletion(&entry.value, context.region)?;
                 return Err(table::protected().into());
             }
             TableState::Available => {}
@@ -163,9 +189,9 @@ impl Service {
             .describe(&entry, &entry.value.features, context)
             .await?;
         let admin = self.database.admin(call, Some(&name), Right::Admin)?;
-        let judged = call.caller.judged(name.as_str());
+        let client = (call.caller.judged(name.as_str()), context.region);
         let deleted =
-            delete_table::delete_judged(admin, &name, judged, Wait::AMoment, call.deadline);
+            delete_table::delete_judged(admin, &name, client, Wait::AMoment, call.deadline);
         deleted.await.map_err(|error| {
             if error.metadata.contains_key(HELD_BY_BACKUP) {
                 Failure::reported_as(Exception::ResourceInUse, error)
@@ -298,6 +324,9 @@ impl Service {
             if next == entry.value {
                 let unchanged = TableEntry::clone(&entry);
                 return Ok((entry, unchanged));
+            }
+            if global::has_regions(&next) && !global::has_regions(&entry.value) {
+                admin.check_level(Level::REGIONS, call.deadline).await?;
             }
             let has_new_features = next.features != entry.value.features;
             if has_new_features {

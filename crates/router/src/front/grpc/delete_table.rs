@@ -1,7 +1,7 @@
 //! `Tables.DeleteTable`.
 
-use ::dynamodb::OperationName;
 use ::dynamodb::permission::Need;
+use ::dynamodb::{OperationName, Region};
 use api::v1::{DeleteTableRequest, DeleteTableResponse};
 use api::{Error, convert};
 
@@ -24,7 +24,7 @@ pub(crate) async fn delete_table(
     };
     database.judge(call, need).await?;
     let admin = database.admin_to_delete(call, &name).await?;
-    let judged = call.caller.judged(name.as_str());
-    delete_table::delete_judged(admin, &name, judged, Wait::UntilDone, call.deadline).await?;
+    let client = (call.caller.judged(name.as_str()), Region::default());
+    delete_table::delete_judged(admin, &name, client, Wait::UntilDone, call.deadline).await?;
     Ok(DeleteTableResponse {})
 }

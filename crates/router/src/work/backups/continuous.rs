@@ -1,9 +1,14 @@
 //! Turns point-in-time restore on and off, and finds out which times it offers.
+//!
+//! A region of a [global table](global) changes and sees only its own wish.
 
 use std::ops::RangeInclusive;
 
+use ::dynamodb::Region;
+use ::dynamodb::table::global;
+use api::Reason;
 use backup::{Definition, End, Ending, Gap, Info};
-use model::{Archive, Level, Table, TableId, TableName, Timestamp};
+use model::{Archive, Level, Table, TableId, TableName, TableSettings, Timestamp};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::record::Named;
@@ -25,9 +30,14 @@ pub(crate) struct Recovery {
 
 /// `None` if point-in-time restore is off. Without the backup store it offers no times, so that
 /// tools can still describe the table.
-pub(crate) async fn describe(admin: &Admin, table: &Table, deadline: Instant) -> Option<Recovery> {
+pub(crate) async fn describe(
+    admin: &Admin,
+    table: &Table,
+    region: Region<'_>,
+    deadline: Instant,
+) -> Option<Recovery> {
     let archive = table.features.backups.continuous()?;
-    let days = archive.recovery_days?;
+    let days = global::recovery_days(table, region)?;
     let read = async {
         let timeline = super::timeline(admin, &own_folder(admin, table.id, archive.id).ok()?, None)
             .await
@@ -46,6 +56,7 @@ pub(crate) async fn describe(admin: &Admin, table: &Table, deadline: Instant) ->
 pub(crate) async fn turn_on(
     admin: &Admin,
     name: Named<'_>,
+    region: Region<'_>,
     days: u32,
     deadline: Instant,
 ) -> Result<Recovery, Error> {
@@ -53,19 +64,15 @@ pub(crate) async fn turn_on(
         let entry = record::available(admin, name, deadline).await?;
         super::repository(admin)?;
         admin.check_level(Level::BACKUPS, deadline).await?;
-        let table = entry.value.id;
+        let (settings, longest) = wish(&entry.value, region, Some(days))?;
+        let (table, wanted) = (entry.value.id, (settings, longest.unwrap_or(days)));
         if let Some(archive) = entry.value.features.backups.continuous()
             && !matches!(own_folder(admin, table, archive.id)?.info().await, Ok(None))
         {
-            record::edit(admin, table, |backups| {
-                for it in backups.archives.iter_mut().filter(|it| it.is_continuous()) {
-                    it.recovery_days = Some(days);
-                }
-            })
-            .await?;
-            break (table, archive.id);
-        }
-        if let Some(id) = begin(admin, &entry, days, None, deadline).await? {
+            if set_period(admin, &entry, wanted).await? {
+                break (table, archive.id);
+            }
+        } else if let Some(id) = begin(admin, &entry, wanted, None, deadline).await? {
             break (table, id);
         }
     };
@@ -90,13 +97,52 @@ pub(crate) async fn turn_on(
 pub(crate) async fn turn_off(
     admin: &Admin,
     name: Named<'_>,
+    region: Region<'_>,
     deadline: Instant,
 ) -> Result<(), Error> {
-    let continuous = |table: &Table| table.features.backups.continuous();
-    if let Some(entry) = record::cancel(admin, name, continuous, deadline).await? {
-        note_end(admin, &entry.value, Ending::TurnedOff).await;
+    loop {
+        let entry = record::available_or(admin, name, Table::stores_last_writes, deadline).await?;
+        let (settings, longest) = wish(&entry.value, region, None)?;
+        let Some(archive) = entry.value.features.backups.continuous() else {
+            return Ok(());
+        };
+        if let Some(days) = longest {
+            if set_period(admin, &entry, (settings, days)).await? {
+                return Ok(());
+            }
+        } else if record::try_cancel(admin, &entry, archive, deadline).await? {
+            note_end(admin, &entry.value, Ending::TurnedOff).await;
+            return Ok(());
+        }
     }
-    Ok(())
+}
+
+fn wish(
+    table: &Table,
+    region: Region<'_>,
+    days: Option<u32>,
+) -> Result<(TableSettings, Option<u32>), api::Error> {
+    let wished = global::wish_recovery(table, region, days);
+    wished.map_err(|it| api::Error::new(Reason::InvalidRequest, it.message))
+}
+
+/// Returns false if the table has changed since it was read.
+async fn set_period(
+    admin: &Admin,
+    entry: &TableEntry,
+    (settings, days): (TableSettings, u32),
+) -> Result<bool, Error> {
+    let table = &entry.value;
+    let (mut version, mut backups) = (table.features.version, table.features.backups.clone());
+    for it in backups.archives.iter_mut().filter(|it| it.is_continuous()) {
+        it.recovery_days = Some(days);
+    }
+    if backups != table.features.backups {
+        version = record::next_version(admin, table).await?;
+    } else if settings == table.settings {
+        return Ok(true);
+    }
+    record::set_with(admin, entry, settings, (version, backups), soon()).await
 }
 
 /// Deletes the history of a table that is gone.
@@ -141,7 +187,8 @@ pub(super) async fn replace(
         let Some(days) = archive.and_then(|it| it.recovery_days) else {
             return Ok(());
         };
-        if begin(admin, &entry, days, Some(gap.clone()), deadline)
+        let wanted = (entry.value.settings.clone(), days);
+        if begin(admin, &entry, wanted, Some(gap.clone()), deadline)
             .await?
             .is_some()
         {
@@ -155,7 +202,7 @@ pub(super) async fn replace(
 async fn begin(
     admin: &Admin,
     entry: &TableEntry,
-    days: u32,
+    (settings, days): (TableSettings, u32),
     gap: Option<Gap>,
     deadline: Instant,
 ) -> Result<Option<u64>, Error> {
@@ -179,7 +226,8 @@ async fn begin(
         id,
         recovery_days: Some(days),
     });
-    let is_set = record::set(admin, entry, (id, backups), deadline.max(soon())).await?;
+    let is_set =
+        record::set_with(admin, entry, settings, (id, backups), deadline.max(soon())).await?;
     Ok(is_set.then_some(id))
 }
 

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use model::{Archive, Backups, Table, TableId, TableName, TableState};
+use model::{Archive, Backups, Table, TableId, TableName, TableSettings, TableState};
 use tokio::time::Instant;
 
 use super::Error;
@@ -25,7 +25,7 @@ pub(super) async fn available(
     available_or(admin, name, |_| false, deadline).await
 }
 
-async fn available_or(
+pub(super) async fn available_or(
     admin: &Admin,
     (name, judged): Named<'_>,
     also: fn(&Table) -> bool,
@@ -77,10 +77,23 @@ pub(super) fn is_continuous(archive: u64) -> bool {
 pub(super) async fn set(
     admin: &Admin,
     entry: &TableEntry,
+    backups: (u64, Backups),
+    deadline: Instant,
+) -> Result<bool, Error> {
+    let settings = entry.value.settings.clone();
+    set_with(admin, entry, settings, backups, deadline).await
+}
+
+/// The same with new settings, in one write.
+pub(super) async fn set_with(
+    admin: &Admin,
+    entry: &TableEntry,
+    settings: TableSettings,
     (version, backups): (u64, Backups),
     deadline: Instant,
 ) -> Result<bool, Error> {
     let mut next = entry.value.clone();
+    next.settings = settings;
     (next.features.version, next.features.backups) = (version, backups);
     let changed = settings::change(admin, entry, next, deadline).await?;
     // What follows must find the change in the directory.
@@ -152,18 +165,28 @@ pub(super) async fn cancel(
 ) -> Result<Option<Arc<TableEntry>>, Error> {
     loop {
         let entry = available_or(admin, name, Table::stores_last_writes, deadline).await?;
-        let table = &entry.value;
-        let Some(archive) = chooses(table) else {
+        let Some(archive) = chooses(&entry.value) else {
             return Ok(None);
         };
-        let mut backups = table.features.backups.clone();
-        backups.archives.retain(|it| *it != archive);
-        let version = match next_version(admin, table).await {
-            Err(Error::Database(_)) => table.features.next_version(admin.now_millis()),
-            version => version?,
-        };
-        if set(admin, &entry, (version, backups), deadline).await? {
+        if try_cancel(admin, &entry, archive, deadline).await? {
             return Ok(Some(entry));
         }
     }
+}
+
+/// One attempt of [`cancel`]. Returns false if the table has changed since it was read.
+pub(super) async fn try_cancel(
+    admin: &Admin,
+    entry: &TableEntry,
+    archive: Archive,
+    deadline: Instant,
+) -> Result<bool, Error> {
+    let table = &entry.value;
+    let mut backups = table.features.backups.clone();
+    backups.archives.retain(|it| *it != archive);
+    let version = match next_version(admin, table).await {
+        Err(Error::Database(_)) => table.features.next_version(admin.now_millis()),
+        version => version?,
+    };
+    set(admin, entry, (version, backups), deadline).await
 }

@@ -12,6 +12,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ::dynamodb::Region;
 use api::internal::ReplicaState;
 use bytes::Bytes;
 use coordination::registry;
@@ -141,7 +142,13 @@ pub(super) async fn create(cluster: &Cluster, image: &Arc<TableImage>) -> Result
         .and_then(|it| it.recovery_days)
     {
         let named = (&table.name, Judged::ByName);
-        let turned_on = Box::pin(continuous::turn_on(admin, named, days, soon()));
+        let turned_on = Box::pin(continuous::turn_on(
+            admin,
+            named,
+            Region::default(),
+            days,
+            soon(),
+        ));
         turned_on.await.map_err(text)?;
         record = edit(cluster, table.id, |_| {}).await?;
     }

@@ -262,6 +262,7 @@ fn names_tables(operation: Op) -> bool {
         DescribeBackup,
         DescribeEndpoints,
         DescribeLimits,
+        Op::ListGlobalTables,
         ListTables,
     ];
     !is_of_job && !others.contains(&operation)
