@@ -44,6 +44,9 @@ podSecurityContext:
 server:
   # Drain the last server before you lower this.
   replicas: 3
+  # The zone of all these servers, instead of their nodes' zones. For a cluster over three regions, install the chart in
+  # each, with the region's name here. It needs zookeeper.external.
+  zone: ""
   # A request. There is no limit, because a throttled leader misses its heartbeats.
   cpu: 1
   # The request and the limit, in Mi or Gi. The server sizes its caches by it.

@@ -2,8 +2,12 @@
 {{- $name := include "minidynamo.name" . }}
 {{- $servers := int .Values.server.replicas }}
 
-{{- if and (eq .Values.spread "zones") (gt $servers 3) (semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version) }}
+{{- if and (eq .Values.spread "zones") (not .Values.server.zone) (gt $servers 3) (semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version) }}
 {{- fail "pods learn their zone only from Kubernetes 1.35 on, and more than 3 servers need it: upgrade Kubernetes, or set spread=nodes" }}
+{{- end }}
+
+{{- if and .Values.server.zone (not .Values.zookeeper.external) }}
+{{- fail "server.zone puts all these servers into one zone, so they must join those of other zones: set zookeeper.external to the ensemble that all share" }}
 {{- end }}
 
 {{- with .Values.access }}

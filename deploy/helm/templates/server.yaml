@@ -47,7 +47,10 @@ spec:
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
-            {{- if eq .Values.spread "zones" }}
+            {{- if .Values.server.zone }}
+            - name: MINIDYNAMO_ZONE
+              value: {{ quote .Values.server.zone }}
+            {{- else if eq .Values.spread "zones" }}
             # Kubernetes copies this label from the pod's node. Without it, the server counts as a zone of its own.
             - name: MINIDYNAMO_ZONE
               valueFrom:

@@ -48,6 +48,7 @@ def test_the_versions_are_cargos():
         ("podSecurityContext.runAsUser=0", "runAsUser"),
         ("podSecurityContext.fsGroup=null", "fsGroup"),
         ("server.replicas=2", "replicas"),
+        ("server.zone=eu west", "zone"),
         ("server.memory=1023Mi", "memory"),
         ("server.memory=null", "memory"),
         ("server.cpu=fast", "cpu"),
@@ -82,6 +83,16 @@ def test_a_fourth_server_needs_its_real_zone():
     with pytest.raises(Refused, match="only from Kubernetes 1.35"):
         render(*old)
     assert "topology.kubernetes.io/zone" not in json.dumps(server(render(*old, "--set=spread=nodes")))
+
+
+def test_a_region_replaces_the_zones_of_its_nodes() -> None:
+    region = ["--set=server.zone=eu-west-1,server.replicas=4", "--kube-version=1.34.1"]
+    with pytest.raises(Refused, match="the ensemble that all share"):
+        render(*region)
+    rendered = render(*region, "--set=zookeeper.external=zk1:2281/minidynamo")
+    pod = rendered["StatefulSet", "minidynamo-server"]["spec"]["template"]["spec"]
+    assert [it.get("value") for it in pod["containers"][0]["env"] if it["name"] == "MINIDYNAMO_ZONE"] == ["eu-west-1"]
+    assert pod["topologySpreadConstraints"][0]["topologyKey"] == "topology.kubernetes.io/zone"
 
 
 def test_growing_changes_nothing_but_the_number():
