@@ -20,6 +20,8 @@ pub type Tags = BTreeMap<String, String>;
 
 /// The tag that sets the number of shards when a table is created.
 pub const SHARDS: &str = "minidynamo:shards";
+/// The tag that names the zone that should lead a table's shards.
+pub const HOME: &str = "minidynamo:home";
 /// The tag that names the `sync` that may write to a table.
 pub const SYNC: &str = "minidynamo:sync";
 /// The maximum number of tags of a table or a stream.

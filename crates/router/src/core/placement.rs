@@ -19,6 +19,9 @@
 //! the preferred leader of the fewest shards of this table so far. Ties are broken at random. If
 //! all nodes are equal, each node gets an equal number of shards to lead, plus or minus one.
 //!
+//! If the table has a *home* with a live node, each shard gets a replica in that zone, and its
+//! preferred leader is there.
+//!
 //! Nodes that are down get replicas only if there are fewer live nodes than a shard has replicas.
 //! The live ones must then be a majority, and one of them is the preferred leader. The others
 //! create their replicas when they return (decision 21).
@@ -29,6 +32,7 @@
 //! different sizes, their nodes have different loads (decision 17).
 
 mod cluster;
+pub(crate) mod home;
 
 pub(crate) use self::cluster::{Cluster, after_move, too_many_away};
 
@@ -66,13 +70,15 @@ pub fn place(
     replicas: u32,
     random: &mut impl Rng,
 ) -> Result<Vec<Vec<NodeId>>, TooFewNodes> {
-    place_with_down(candidates, &[], shards, replicas, random)
+    place_with_down(candidates, &[], None, shards, replicas, random)
 }
 
-/// Like [`place`], but also uses nodes that are down if the live ones are too few.
+/// Like [`place`], but also uses nodes that are down if the live ones are too few, and
+/// respects a home.
 pub fn place_with_down(
     live: &[Candidate],
     down: &[Candidate],
+    home: Option<&str>,
     shards: u32,
     replicas: u32,
     random: &mut impl Rng,
@@ -97,14 +103,22 @@ pub fn place_with_down(
         .collect();
     let mut counts: BTreeMap<NodeId, u32> = zones.keys().map(|&node| (node, 0)).collect();
     let mut led_shards = counts.clone();
+    let is_home = |it: &&Candidate| home.is_some() && it.zone.as_deref() == home;
+    let mut at_home: Vec<NodeId> = live.iter().filter(is_home).map(|it| it.node).collect();
+    at_home.shuffle(random);
     let shards = (0..shards).map(|_| {
-        let mut nodes = choose(&counts, &zones, &in_every_shard, needed, random);
+        let leader = at_home.iter().min_by_key(|&node| led_shards.get(node));
+        let first = match leader {
+            Some(leader) if in_every_shard.is_empty() => std::slice::from_ref(leader),
+            _ => &in_every_shard,
+        };
+        let mut nodes = choose(&counts, &zones, first, needed, random);
         for node in &nodes {
             *counts.entry(*node).or_default() += 1;
         }
         let live_nodes = &mut nodes[..needed.min(live.len())];
         live_nodes.shuffle(random);
-        preferred_leader_first(live_nodes, &mut led_shards);
+        preferred_leader_first(live_nodes, &at_home, &mut led_shards);
         nodes
     });
     Ok(shards.collect())
@@ -159,10 +173,14 @@ fn choose(
 }
 
 /// Moves the node to the front that is the preferred leader of the fewest shards, and counts this
-/// shard for it. The first node wins ties.
-fn preferred_leader_first(nodes: &mut [NodeId], led_shards: &mut BTreeMap<NodeId, u32>) {
-    let shards = |node: &NodeId| led_shards.get(node).copied().unwrap_or_default();
-    let fewest = (0..nodes.len()).min_by_key(|&place| nodes.get(place).map(shards));
+/// shard for it. Nodes at home come before all others. The first node wins ties.
+fn preferred_leader_first(
+    nodes: &mut [NodeId],
+    at_home: &[NodeId],
+    led_shards: &mut BTreeMap<NodeId, u32>,
+) {
+    let rank = |node: &NodeId| (!at_home.contains(node), led_shards.get(node).copied());
+    let fewest = (0..nodes.len()).min_by_key(|&place| nodes.get(place).map(rank));
     let Some(place) = fewest else { return };
     nodes.swap(0, place);
     if let Some(&leader) = nodes.first() {
@@ -340,7 +358,14 @@ mod tests {
         let random = &mut StdRng::seed_from_u64(1);
         for (replicas, live, down) in [(3, 2, 0), (3, 1, 2), (5, 2, 4), (5, 3, 1), (1, 0, 1)] {
             let all = nodes(6, 0);
-            let error = place_with_down(&all[..live], &all[live..live + down], 1, replicas, random);
+            let error = place_with_down(
+                &all[..live],
+                &all[live..live + down],
+                None,
+                1,
+                replicas,
+                random,
+            );
             let expected = TooFewNodes {
                 replicas,
                 live,
@@ -365,9 +390,28 @@ mod tests {
             (5, 3, vec![12, 12, 12, 8, 8, 8], vec![4, 4, 4, 0, 0, 0]),
         ] {
             let all = nodes(held.len() as u64, 0);
-            let placed = place_with_down(&all[..live], &all[live..], 12, replicas, random).unwrap();
+            let placed =
+                place_with_down(&all[..live], &all[live..], None, 12, replicas, random).unwrap();
             assert_eq!(counts(&all, &placed), held);
             assert_eq!(led_shards(&all, &placed), leads);
+        }
+    }
+
+    #[test]
+    fn the_live_nodes_of_a_home_share_all_leaders() {
+        let random = &mut StdRng::seed_from_u64(1);
+        for (zones, live, home, leads) in [
+            (3, 6, "z1", vec![0, 6, 0, 0, 6, 0]),
+            (5, 5, "z1", vec![0, 12, 0, 0, 0]),
+            (3, 2, "z1", vec![0, 12, 0]),
+            (3, 2, "z2", vec![6, 6, 0]),
+            (3, 3, "nowhere", vec![4, 4, 4]),
+        ] {
+            let all = nodes(leads.len() as u64, zones);
+            let (live, down) = all.split_at(live);
+            let placed = place_with_down(live, down, Some(home), 12, 3, random).unwrap();
+            assert_eq!(led_shards(&all, &placed), leads);
+            assert!(placed.iter().all(|it| per_zone(&all, it).len() == 3));
         }
     }
 

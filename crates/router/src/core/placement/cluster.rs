@@ -28,6 +28,8 @@ struct Reported<'a> {
 /// ZooKeeper's records, together with what the data nodes report.
 pub(crate) struct Cluster<'a> {
     pub(crate) snapshot: &'a Snapshot,
+    /// The [home](super::home) of each table and index table that has one.
+    pub(crate) homes: BTreeMap<TableId, &'a str>,
     answers: &'a Answers,
     shards: BTreeMap<ShardId, Reported<'a>>,
     /// The replicas of shards without a row, such as retired parents.
@@ -49,6 +51,7 @@ impl<'a> Cluster<'a> {
         let sizes: Vec<f64> = disks.map(|disk| disk.size_bytes as f64).collect();
         let mut cluster = Self {
             snapshot,
+            homes: super::home::by_table(snapshot),
             answers,
             shards: BTreeMap::new(),
             unlisted: BTreeMap::new(),
@@ -268,9 +271,30 @@ impl<'a> Cluster<'a> {
         self.disk(node).is_none_or(|disk| disk.room_bytes > needed)
     }
 
+    pub(crate) fn zone(&self, node: NodeId) -> Option<&'a str> {
+        self.snapshot.members.get(&node)?.zone.as_deref()
+    }
+
+    /// Whether a shard has a home, and the node is in it.
+    pub(crate) fn is_home(&self, id: ShardId, node: NodeId) -> bool {
+        let home = self.homes.get(&id.table);
+        home.is_some_and(|&home| self.zone(node) == Some(home))
+    }
+
+    /// Whether a shard has a voter at its home, apart from the one that is `leaving`.
+    pub(crate) fn has_home_voter(
+        &self,
+        id: ShardId,
+        shard: &Shard,
+        leaving: Option<NodeId>,
+    ) -> bool {
+        let mut nodes = shard.nodes.iter();
+        nodes.any(|&node| Some(node) != leaving && self.is_home(id, node))
+    }
+
     /// The number of a shard's nodes in the zone of `node`, apart from the one that is `leaving`.
     pub(crate) fn neighbours(&self, shard: &Shard, leaving: Option<NodeId>, node: NodeId) -> usize {
-        let zone = |node| self.snapshot.members.get(&node)?.zone.as_deref();
+        let zone = |node| self.zone(node);
         let staying = shard.nodes.iter().filter(|other| Some(**other) != leaving);
         staying
             .filter(|other| zone(node).is_some() && zone(**other) == zone(node))

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::Wait;
 use crate::core::admin::Admin;
 use crate::core::directory::{TableEntry, nodes_of, read, unavailable};
-use crate::core::placement::{self, Candidate};
+use crate::core::placement::{self, Candidate, home};
 use crate::core::session::Session;
 
 /// Pause before the router checks again whether a name is still taken.
@@ -136,9 +136,16 @@ fn plan(admin: &Admin, table: &NewTable, nodes: &Nodes) -> Result<(Table, Vec<Ta
     let shards = table.shards.unwrap_or(default.0);
     let replicas = table.replicas.unwrap_or(default.1);
     let mut random = StdRng::seed_from_u64(rand::random());
+    let home = home::of(&table.settings);
     let mut place = |id, name, shards| {
-        let placed =
-            placement::place_with_down(&nodes.live, &nodes.down, shards, replicas, &mut random);
+        let placed = placement::place_with_down(
+            &nodes.live,
+            &nodes.down,
+            home,
+            shards,
+            replicas,
+            &mut random,
+        );
         let placed = placed.map_err(|error| {
             let message = format!("{error}: start more data nodes");
             Error::new(Reason::TooFewNodes, message).with("table", &table.name)

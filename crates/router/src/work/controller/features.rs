@@ -28,8 +28,8 @@ use coordination::registry;
 use coordination::tree::Node;
 use futures::{StreamExt as _, stream};
 use model::{
-    Command, Consistency, Features, IndexFault, Progress, Schema, Table, TableId, TableSettings,
-    TableState, Upkeep, limits,
+    Command, Consistency, Features, IndexFault, Progress, Schema, Table, TableId, TableState,
+    Upkeep, limits,
 };
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
@@ -40,6 +40,7 @@ use crate::core::data_nodes::describe::Answers;
 use crate::core::database::Database;
 use crate::core::database::call::Call;
 use crate::core::directory::{Snapshot, TableEntry, read, unavailable};
+use crate::core::placement::home;
 use crate::core::session::Session;
 use crate::core::tables::create::{self, NewTable};
 use crate::core::tables::quarantined::is_held;
@@ -332,7 +333,7 @@ async fn create_index_table(
         name: name.map_err(|error| Error::invalid("index", error))?,
         shards: Some(index.initial_shards(table.shards.len() as u32)),
         replicas: Some(table.replicas),
-        settings: TableSettings::default(),
+        settings: home::for_index(table),
         features: Features::default(),
     };
     create::create(database.own_admin(), &new, Wait::No, soon()).await?;

@@ -2,7 +2,8 @@
 //!
 //! For a table, a node's *fullness* is the sum of two ratios: its load to the average load, and the
 //! same for this table's replicas alone. So each table is spread, because requests often go to only
-//! one. Replicas move from the fullest nodes to the emptiest.
+//! one. Replicas move from the fullest nodes to the emptiest. Neither a shard's last voter at its
+//! [home](crate::core::placement::home) nor its preferred leader leaves that zone.
 //!
 //! # Why it ends
 //!
@@ -195,10 +196,14 @@ impl Balancer<'_, '_> {
 
     fn can_take(&self, node: usize, replica: &Replica<'_>) -> bool {
         let (node, Replica { id, shard, .. }) = (&self.nodes.all[node], replica);
+        let from = self.nodes.all[replica.node].id;
         node.is_open
             && !node.has_failed
             && node.arriving.admit(replica.bytes, MOVES_AT_ONCE)
             && self.cluster.obstacle(*id, shard, node.id).is_none()
+            && (!self.cluster.is_home(*id, from)
+                || self.cluster.is_home(*id, node.id)
+                || self.cluster.has_home_voter(*id, shard, Some(from)))
             // A node refuses a child that it has yet to build from its parent.
             && self.cluster.ancestors(*id, node.id).next().is_none()
     }
@@ -248,10 +253,14 @@ pub(super) fn leaders(cluster: &Cluster<'_>) -> Vec<(ShardId, Step)> {
                     surplus(&overall, from, NodeId(to)),
                 )
             };
-            let best = group.voters.iter().max_by_key(|voter| gain(voter.node));
+            let stays_home = cluster.is_home(id, from);
+            let voters = group.voters.iter();
+            let best = voters
+                .filter(|it| !stays_home || cluster.is_home(id, NodeId(it.node)))
+                .max_by_key(|voter| gain(voter.node));
             if let Some(&voter) = best.filter(|voter| gain(voter.node) >= (1, 2))
                 && cluster.level(leader) >= Some(Level::GROWING_GROUPS)
-                && steps.len() < LEADERS_AT_ONCE.max(cluster.snapshot.live.len())
+                && steps.len() < leaders_at_once(cluster)
                 && may_change(cluster, id, shard)
             {
                 for counts in [&mut led, &mut overall] {
@@ -263,6 +272,28 @@ pub(super) fn leaders(cluster: &Cluster<'_>) -> Vec<(ShardId, Step)> {
         }
     }
     steps
+}
+
+/// A preferred leader at the shard's home, if the present one is elsewhere. That happens after a
+/// change of the tag, and to one child of each split.
+///
+/// This needs no healthy cluster, so that an operator can move the home out of a lost zone.
+pub(super) fn homeward(cluster: &Cluster<'_>, id: ShardId, shard: &Shard) -> Option<Step> {
+    if !cluster.has_home_voter(id, shard, None) || cluster.is_home(id, *shard.nodes.first()?) {
+        return None;
+    }
+    let (leader, group) = cluster.group(id)?;
+    let can_lead = |node| cluster.is_home(id, node) && cluster.works(id, node);
+    let voter = group.voters.iter().find(|it| can_lead(NodeId(it.node)))?;
+    let is_ready = cluster.level(leader) >= Some(Level::GROWING_GROUPS)
+        && may_change(cluster, id, shard)
+        // A node creates its replica of a new table only until the group's first change.
+        && !shard.nodes.iter().any(|&it| cluster.is_damaged(id, it));
+    is_ready.then_some(Step::Change(Change::Prefer(*voter)))
+}
+
+pub(super) fn leaders_at_once(cluster: &Cluster<'_>) -> usize {
+    LEADERS_AT_ONCE.max(cluster.snapshot.live.len())
 }
 
 /// A damaged replica can't be copied, and may wait for an operator.

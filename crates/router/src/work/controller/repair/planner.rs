@@ -12,6 +12,7 @@
 //! | is not changing | is the same, and a node is lost or lacking | record which node gets a new replica |
 //! | is not changing | is the same, and a replica is stopped or missing | add a new replica on the same node, or elsewhere if it lacks room |
 //! | is not changing | is the same, and a running replica has a hole | the same, once it [may stop](super::holes) |
+//! | is not changing | is the same, and the preferred leader is away from its home | prefer a voter at home |
 //! | is not changing | names a new node | add a replica there. Withdraw it if the node fails, or if it is no longer needed |
 //! | is getting a new replica | | wait. Withdraw it if its node fails |
 //! | is exchanging a voter | | wait: this can't be withdrawn |
@@ -26,7 +27,7 @@ use std::time::Duration;
 
 use api::internal::Configuration;
 use model::split::{self, Fate};
-use model::{NodeId, Shard, ShardId, Table};
+use model::{NodeId, Shard, ShardId, Table, TableId};
 
 use super::nodes::Nodes;
 use super::step::Step;
@@ -76,8 +77,10 @@ pub(super) struct Planner {
     arriving: Since<(ShardId, NodeId)>,
     /// Live nodes that did not manage to get a replica.
     failed: Since<NodeId>,
-    /// When the cluster was last found to be balanced.
-    balanced_at: Duration,
+    /// When balancing is due.
+    balance_at: Duration,
+    /// The homes at the last plan.
+    homes: Vec<(TableId, String)>,
     /// Made anew for each plan.
     nodes: Nodes,
 }
@@ -85,6 +88,7 @@ pub(super) struct Planner {
 impl Planner {
     pub(super) fn new(timing: Timing) -> Self {
         Self {
+            balance_at: timing.balance_every,
             timing,
             ..Self::default()
         }
@@ -94,37 +98,52 @@ impl Planner {
         self.now = now;
         self.observe_nodes(cluster.snapshot);
         self.observe_replicas(cluster);
+        self.observe_homes(cluster);
         let mut shards: Vec<_> = changeable(cluster)
             .map(|(table, id, shard)| (cluster.working(id, shard), id, shard, table.replicas))
             .collect();
         shards.sort_by_key(|(working, ..)| *working);
         let (mut steps, mut is_healthy, mut is_moving) = (Vec::new(), true, false);
+        let mut homeward = balance::leaders_at_once(cluster);
         for (working, id, shard, replicas) in shards {
             let (group, replicas) = (cluster.group(id).map(|it| it.1), replicas as usize);
-            let step = group.and_then(|group| self.next(cluster, id, shard, replicas, group));
+            let mut step = group.and_then(|group| self.next(cluster, id, shard, replicas, group));
+            let is_settled = group.is_some_and(|group| {
+                group.version == shard.version && new_node(shard, group).is_none()
+            });
+            if step.is_none() && is_settled && homeward > 0 {
+                step = balance::homeward(cluster, id, shard);
+                homeward -= usize::from(step.is_some());
+            }
             is_healthy &= if let Some(leaving) = shard.leaving {
                 is_moving = true;
                 // At the end of a move, the old replica goes before the record shows it.
                 let is_fine = |&node: &NodeId| node == leaving || cluster.works(id, node);
                 shard.nodes.iter().all(is_fine) && cluster.answer(leaving).is_some()
             } else {
-                group.is_some_and(|group| {
-                    group.version == shard.version && new_node(shard, group).is_none()
-                }) && working == replicas
-                    && step.is_none()
+                is_settled && working == replicas && step.is_none()
             };
             steps.extend(step.map(|step| (id, step)));
         }
-        if is_healthy && now >= self.balanced_at + self.timing.balance_every {
+        if is_healthy && now >= self.balance_at {
             steps.extend(balance::replicas(cluster, &mut self.nodes));
             if steps.is_empty() && !is_moving {
                 steps = balance::leaders(cluster);
                 if steps.is_empty() {
-                    self.balanced_at = now;
+                    self.balance_at = now + self.timing.balance_every;
                 }
             }
         }
         self.gather(cluster, steps)
+    }
+
+    /// A change of a home makes balancing due.
+    fn observe_homes(&mut self, cluster: &Cluster<'_>) {
+        let homes = cluster.homes.iter();
+        let homes = homes.map(|(&id, &zone)| (id, zone.to_owned())).collect();
+        if std::mem::replace(&mut self.homes, homes) != self.homes {
+            self.balance_at = self.now;
+        }
     }
 
     fn observe_nodes(&mut self, snapshot: &Snapshot) {
@@ -324,8 +343,8 @@ impl Planner {
         moves && self.lost.contains(&node) || !self.alive.contains_key(&node)
     }
 
-    /// Chooses the node for a new replica: in a zone that the shard uses least, and with little
-    /// load. If the nodes in these zones are busy, the shard waits for them.
+    /// Chooses the node for a new replica: in a zone that the shard uses least, at its home if it
+    /// lacks a voter there, and with little load. If these nodes are busy, the shard waits for them.
     fn choose(
         &self,
         cluster: &Cluster<'_>,
@@ -334,12 +353,14 @@ impl Planner {
         leaving: Option<NodeId>,
     ) -> Option<NodeId> {
         let (zones, bytes) = (self.nodes.zones(shard, leaving), cluster.bytes(id));
+        let has_home_voter = cluster.has_home_voter(id, shard, leaving);
         let mut best = None;
         for node in self.nodes.all.iter().filter(|node| node.is_open) {
             let is_busy = !node.arriving.admit(bytes, ARRIVING);
             // Busy nodes rank the same, so that few of them get the costly check.
             let load = if is_busy { f64::MAX } else { node.load };
-            let rank = (node.has_failed, node.neighbours(&zones), load);
+            let misses_home = !has_home_voter && !cluster.is_home(id, node.id);
+            let rank = (node.has_failed, node.neighbours(&zones), misses_home, load);
             if best.is_none_or(|(known, _)| rank < known)
                 && cluster.obstacle(id, shard, node.id).is_none()
             {

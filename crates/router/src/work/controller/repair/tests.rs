@@ -2,6 +2,7 @@
 //! nodes.
 
 mod holes;
+mod home;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
