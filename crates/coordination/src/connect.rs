@@ -1,6 +1,7 @@
 //! Opening sessions. A process whose session has expired continues with a new one.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 
@@ -32,6 +33,10 @@ pub struct Server {
     pub address: String,
     /// Why it does not serve. `None` if it does.
     pub trouble: Option<String>,
+    /// Whether it led the ensemble at the last check.
+    pub leads: bool,
+    /// The shortest time that a connection to it took to open, since the last one failed.
+    pub round_trip: Option<Duration>,
 }
 
 #[async_trait]

@@ -176,6 +176,25 @@ pub struct RouterRecord {
     /// Which background work it can take. The router updates this while it runs.
     #[serde(default, skip_serializing_if = "RouterOffer::is_empty")]
     pub offer: RouterOffer,
+    /// Where it finds ZooKeeper's servers. The router updates this while it runs.
+    #[serde(default, skip_serializing_if = "RouterDistances::is_empty")]
+    pub distances: RouterDistances,
+}
+
+/// What a router has measured, for `status`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RouterDistances {
+    /// The round trip to the server of its session. 0 unless that is known to be distant.
+    pub zookeeper_millis: u64,
+    /// The zones of the servers that are near it, by their addresses.
+    pub zookeeper_zones: BTreeMap<String, String>,
+}
+
+impl RouterDistances {
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// What the routers must know about one of them, to divide the background work.
@@ -437,6 +456,7 @@ mod tests {
                     backup_store: None,
                     backup_store_trouble: None,
                     offer: RouterOffer::default(),
+                    distances: RouterDistances::default(),
                     security: RouterSecurity::default(),
                     level: Level(2),
                     address: "h:2".into(),
@@ -450,6 +470,7 @@ mod tests {
                     backup_store: None,
                     backup_store_trouble: None,
                     offer: RouterOffer::default(),
+                    distances: RouterDistances::default(),
                     security: RouterSecurity::default(),
                     level: Level(2),
                     address: "h:2".into(),

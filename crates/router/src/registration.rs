@@ -33,6 +33,7 @@ use crate::core::access::last_used;
 use crate::core::background::backoff::Backoff;
 use crate::core::background::report::follow;
 use crate::core::background::share;
+use crate::core::cluster::zookeeper;
 use crate::core::database::Database;
 use crate::core::directory::sync::DirectorySync;
 use crate::core::health;
@@ -232,6 +233,7 @@ async fn announce(database: &Database, session: &Session, mut record: RouterReco
             security: database.security(),
             backup_store_trouble: database.backup_store_trouble(),
             offer: share::offer(admin),
+            distances: zookeeper::distances(admin, &*session.store),
             ..record.clone()
         };
         if next != record || !is_written {

@@ -4,7 +4,7 @@ use std::io;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-use coordination::records::{RouterOffer, RouterRecord, RouterSecurity};
+use coordination::records::{RouterDistances, RouterOffer, RouterRecord, RouterSecurity};
 use environment::{Incoming, Network, Vital, join_all};
 use futures::future::{BoxFuture, try_join_all};
 use model::RouterId;
@@ -189,6 +189,7 @@ fn first_record(options: &Options, advertised: &str, dynamodb: Option<SocketAddr
         backup_store: options.backup_store_url.clone(),
         backup_store_trouble: None,
         offer: RouterOffer::default(),
+        distances: RouterDistances::default(),
         level: model::Level::CURRENT,
         security: RouterSecurity::default(),
         address: advertised.to_owned(),

@@ -1,4 +1,4 @@
-//! Finds the servers of an ensemble that don't serve.
+//! Finds the servers of an ensemble that don't serve, the one that leads, and how far each is.
 //!
 //! A session works while a majority serves, so it does not show that the next failure will end it.
 //! This module sends `srvr` to each server. ZooKeeper allows that command by default, and it opens
@@ -6,9 +6,10 @@
 //! nothing else.
 
 use std::io::{self, Read, Write};
+use std::net::TcpStream;
 use std::sync::{Arc, Weak};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use coordination::Server;
 use parking_lot::Mutex;
@@ -43,6 +44,8 @@ impl ServerMonitor {
             let server = Arc::new(Mutex::new(Server {
                 address: address.to_owned(),
                 trouble: None,
+                leads: false,
+                round_trip: None,
             }));
             let (weak, options) = (Arc::downgrade(&server), options.clone());
             let thread = thread::Builder::new().name("zookeeper-check".to_owned());
@@ -61,7 +64,7 @@ impl ServerMonitor {
 fn follow(server: &Weak<Mutex<Server>>, options: &ConnectOptions, host: &str, port: u16) {
     let mut failures = 0_u32;
     while let Some(server) = server.upgrade() {
-        let Some(reason) = trouble(ask(options, host, port)) else {
+        let Some(reason) = trouble(check(&server, options, host, port)) else {
             failures = 0;
             if server.lock().trouble.take().is_some() {
                 info!(host, port, "a ZooKeeper server serves again");
@@ -80,8 +83,24 @@ fn follow(server: &Weak<Mutex<Server>>, options: &ConnectOptions, host: &str, po
     }
 }
 
-fn ask(options: &ConnectOptions, host: &str, port: u16) -> io::Result<String> {
-    let socket = reach(host, port).map_err(io::Error::other)?;
+/// Asks a server, and notes its role and its distance.
+fn check(
+    server: &Mutex<Server>,
+    options: &ConnectOptions,
+    host: &str,
+    port: u16,
+) -> io::Result<String> {
+    let begun = Instant::now();
+    let socket = reach(host, port).map_err(io::Error::other);
+    let took = socket.is_ok().then(|| begun.elapsed());
+    let answer = socket.and_then(|socket| ask(options, host, socket));
+    let mut server = server.lock();
+    server.round_trip = took.map(|took| took.min(server.round_trip.unwrap_or(took)));
+    server.leads = answer.as_ref().is_ok_and(|it| it.contains("Mode: leader"));
+    answer
+}
+
+fn ask(options: &ConnectOptions, host: &str, socket: TcpStream) -> io::Result<String> {
     let Some(tls) = &options.tls else {
         return exchange(socket);
     };

@@ -464,6 +464,19 @@ pub struct DescribeResponse {
     /// Absent below level 12.
     #[prost(message, optional, tag = "33")]
     pub file_checks: ::core::option::Option<super::super::v1::FileChecks>,
+    /// To the data nodes that this one is connected to. Empty if only totals were requested.
+    #[prost(message, repeated, tag = "34")]
+    pub round_trips: ::prost::alloc::vec::Vec<RoundTrip>,
+    /// The round trip to the ZooKeeper server of its session. 0 unless that is known to be distant.
+    #[prost(uint64, tag = "35")]
+    pub zookeeper_distance_millis: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RoundTrip {
+    #[prost(fixed64, tag = "1")]
+    pub node: u64,
+    #[prost(uint64, tag = "2")]
+    pub micros: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ShardName {

@@ -631,6 +631,52 @@ pub struct StatusResponse {
     /// All triggers, by table and function.
     #[prost(message, repeated, tag = "23")]
     pub triggers: ::prost::alloc::vec::Vec<TriggerStatus>,
+    /// The zones of the data nodes, by name.
+    #[prost(message, repeated, tag = "24")]
+    pub zones: ::prost::alloc::vec::Vec<ZoneStatus>,
+    /// The tables that have the tag `minidynamo:home`, by name.
+    #[prost(message, repeated, tag = "25")]
+    pub homes: ::prost::alloc::vec::Vec<TableHome>,
+    /// The one of `zookeeper_servers` that leads, and its zone. Each is empty if it is not known.
+    #[prost(string, tag = "26")]
+    pub zookeeper_leader: ::prost::alloc::string::String,
+    #[prost(string, tag = "27")]
+    pub zookeeper_leader_zone: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ZoneStatus {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub nodes: u32,
+    /// The number of its nodes that answered this call. If none did, the zone is lost.
+    #[prost(uint32, tag = "3")]
+    pub reachable_nodes: u32,
+    /// The number of shards that those nodes lead.
+    #[prost(uint32, tag = "4")]
+    pub leaders: u32,
+    /// The shortest recent round trip to each other zone, as far as it is known.
+    #[prost(map = "string, uint64", tag = "5")]
+    pub round_trip_micros: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TableHome {
+    #[prost(string, tag = "1")]
+    pub table: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub zone: ::prost::alloc::string::String,
+    /// The number of shards of the table and of its indexes.
+    #[prost(uint32, tag = "3")]
+    pub shards: u32,
+    /// How many of them have their leader in that zone.
+    #[prost(uint32, tag = "4")]
+    pub led_at_home: u32,
+    /// How many of them have no voting replica there.
+    #[prost(uint32, tag = "5")]
+    pub without_voter: u32,
 }
 /// The state of a trigger. It is up to a few seconds old.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -805,6 +851,9 @@ pub struct RouterStatus {
     /// Why the router can't use the cluster's backup store. Empty if it can.
     #[prost(string, tag = "5")]
     pub backup_store_trouble: ::prost::alloc::string::String,
+    /// The round trip to the ZooKeeper server of its session. 0 if it is below 5 ms, or not known.
+    #[prost(uint64, tag = "6")]
+    pub zookeeper_distance_millis: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeStatus {
@@ -850,6 +899,9 @@ pub struct NodeStatus {
     /// Absent in the same cases.
     #[prost(message, optional, tag = "16")]
     pub file_checks: ::core::option::Option<FileChecks>,
+    /// As in `RouterStatus`.
+    #[prost(uint64, tag = "17")]
+    pub zookeeper_distance_millis: u64,
 }
 /// What a data node knows of damage in the files of its state store. Times are milliseconds since the
 /// Unix epoch.

@@ -263,6 +263,7 @@ async fn nodes_and_routers_are_registered_once() {
             backup_store: None,
             backup_store_trouble: None,
             offer: coordination::records::RouterOffer::default(),
+            distances: coordination::records::RouterDistances::default(),
             security: coordination::records::RouterSecurity::default(),
             level: model::Level::CURRENT,
             address: "h:2".into(),

@@ -260,6 +260,7 @@ impl Reconciler {
 
     /// Registers with a session and follows the store until the session ends.
     async fn hold(&mut self, session: &SharedCoordination) -> End {
+        *self.readers.board().session.lock() = Some(Arc::downgrade(session));
         let mut stop = self.stop.clone();
         tokio::select! {
             biased;

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use api::internal::{
-    DescribeRequest, DescribeResponse, QuarantinedReplica, ReplicaStatus as Wire, ShardName,
-    UndecidedTransaction,
+    DescribeRequest, DescribeResponse, QuarantinedReplica, ReplicaStatus as Wire, RoundTrip,
+    ShardName, UndecidedTransaction,
 };
 use api::v1::ReplicaState;
 use model::{Fate, ShardId, TableId, Undecided, split};
@@ -71,6 +71,8 @@ impl Service {
         DescribeResponse {
             tls: protection.tls,
             security_warnings: protection.warnings,
+            round_trips: self.round_trips(request),
+            zookeeper_distance_millis: self.zookeeper_distance_millis().unwrap_or_default(),
             undecided,
             keeping_commits,
             splitting_tables,
@@ -107,6 +109,26 @@ impl Service {
                 .map(|status| self.encode(status, copy))
                 .collect(),
         }
+    }
+
+    fn round_trips(&self, request: DescribeRequest) -> Vec<RoundTrip> {
+        if request.totals_only {
+            return Vec::new();
+        }
+        let members = self.links.pool.members().borrow().clone();
+        let measured = members.into_iter().filter_map(|node| {
+            Some(RoundTrip {
+                node: node.0,
+                micros: self.links.pool.round_trip(node)?.as_micros() as u64,
+            })
+        });
+        measured.collect()
+    }
+
+    fn zookeeper_distance_millis(&self) -> Option<u64> {
+        let session = self.readers.board().session.lock().as_ref()?.upgrade()?;
+        let distance = session.round_trip().filter(|it| *it >= rpc::DISTANT)?;
+        Some(distance.as_millis() as u64)
     }
 
     async fn describe_quarantined(

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use coordination::Coordination;
 use model::{Progress, ShardId, TableId};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -35,6 +36,8 @@ pub(crate) struct Board {
     pub(crate) unreplaced: AtomicU64,
     /// The shards whose copies for a split have ended with the last process.
     pub(crate) lost_copies: Mutex<Vec<ShardId>>,
+    /// The node's latest session with ZooKeeper.
+    pub(crate) session: Mutex<Option<Weak<dyn Coordination>>>,
     pub(crate) damage: Damage,
     changed: Mutex<Changed>,
     /// Wakes the tasks of a shard.

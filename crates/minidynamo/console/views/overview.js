@@ -9,6 +9,7 @@ import { switcher } from "../items/grid.js";
 import { SPANS, sample } from "../metrics.js";
 import { storageFigures } from "../storage.js";
 import { triggerList } from "../tables/triggers.js";
+import { homeSection, lostZones, zoneSection, zookeeperSection } from "../zones.js";
 
 /** @typedef {import("../api.js").Status} Status */
 /** @typedef {import("../api.js").DataNode} DataNode */
@@ -50,6 +51,11 @@ function findings(status) {
   }
   if (status.outdated) add("bad", "ZooKeeper can't be reached.", `Check its servers. ${status.outdated}`);
   if (status.nodes.length === 0) add("bad", "The cluster has no data node.", "Start one with minidynamo server.");
+  const lost = lostZones(status);
+  if (lost.length > 0) {
+    const what = lost.length === 1 ? `Zone ${lost[0]} is lost.` : `Zones ${some(lost)} are lost.`;
+    add("warning", what, `No node answers from there: check the network.${status.problems.length > 0 ? "" : " Every shard still serves."}`);
+  }
   if (down.length > 0) {
     const what = `${down.length} of ${count(status.nodes.length, "data node")} ${down.length === 1 ? "is" : "are"} down.`;
     add("warning", what, `Start ${some(down)} again, or run minidynamo forget-node for a node that is gone for good.`);
@@ -179,9 +185,12 @@ export function overview(page) {
     patch(health, verdict(status));
     patch(
       nodes,
+      zoneSection(status),
       h("h2", {}, "Data nodes"),
       tiles.length > 0 ? h("ul", { class: "tiles" }, tiles) : empty("No data nodes", "Start one with minidynamo server."),
       routers.length > 0 && [h("h2", {}, "Routers"), h("ul", { class: "chips" }, routers)],
+      zookeeperSection(status),
+      homeSection(status),
       status.triggers && [h("h2", {}, "Triggers"), h("div", { class: "card" }, triggerList(status.triggers, true))],
     );
     // The router's work for a status grows with the shards.

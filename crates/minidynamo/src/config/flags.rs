@@ -45,7 +45,7 @@ macro_rules! settings {
         data_dir: std::path::PathBuf
     }};
     (@shared zone $state:tt) => { settings! { @add $state
-        /// Failure zone of this machine, for example its rack
+        /// Failure zone of this machine, for example its rack or region
         #[arg(value_name = "LABEL", env = "MINIDYNAMO_ZONE")]
         zone: String
     }};

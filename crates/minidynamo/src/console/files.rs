@@ -56,6 +56,7 @@ const FILES: &[(&str, &str)] = embed![
     "views/table.js",
     "views/tables.js",
     "views/top.js",
+    "zones.js",
 ];
 
 pub(super) fn routes() -> Router {

@@ -18,6 +18,7 @@ mod file_checks;
 mod operators;
 mod storage;
 mod top;
+mod zones;
 
 pub use operators::{drained, forgotten, nodes};
 pub use top::top;
@@ -207,6 +208,14 @@ pub fn status(status: &v1::StatusResponse) -> String {
         access_keys: Vec<AccessKey<'a>>,
         #[serde(skip_serializing_if = "Vec::is_empty")]
         triggers: Vec<super::triggers::Json<'a>>,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        zones: Vec<zones::Zone<'a>>,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        homes: Vec<zones::Home<'a>>,
+        #[serde(skip_serializing_if = "str::is_empty")]
+        zookeeper_leader: &'a str,
+        #[serde(skip_serializing_if = "str::is_empty")]
+        zookeeper_leader_zone: &'a str,
     }
     #[derive(Serialize)]
     struct AccessKey<'a> {
@@ -241,6 +250,8 @@ pub fn status(status: &v1::StatusResponse) -> String {
         dynamodb_address: &'a str,
         #[serde(skip_serializing_if = "str::is_empty")]
         backup_store_trouble: &'a str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        zookeeper_distance_millis: Option<std::num::NonZeroU64>,
     }
     #[derive(Serialize)]
     struct Problem<'a> {
@@ -257,6 +268,10 @@ pub fn status(status: &v1::StatusResponse) -> String {
         cluster_id: &status.cluster_id,
         access_keys: access_keys.collect(),
         triggers: status.triggers.iter().map(Into::into).collect(),
+        zones: status.zones.iter().map(Into::into).collect(),
+        homes: status.homes.iter().map(Into::into).collect(),
+        zookeeper_leader: &status.zookeeper_leader,
+        zookeeper_leader_zone: &status.zookeeper_leader_zone,
         down_zookeeper_servers: status
             .zookeeper_servers
             .iter()
@@ -274,6 +289,7 @@ pub fn status(status: &v1::StatusResponse) -> String {
                 controller: router.controller,
                 dynamodb_address: &router.dynamodb_address,
                 backup_store_trouble: &router.backup_store_trouble,
+                zookeeper_distance_millis: router.zookeeper_distance_millis.try_into().ok(),
             })
             .collect(),
         nodes: status.nodes.iter().map(Node::from).collect(),
@@ -509,6 +525,8 @@ struct Node<'a> {
     storage: Option<self::storage::Storage<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     file_checks: Option<file_checks::FileChecks<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    zookeeper_distance_millis: Option<std::num::NonZeroU64>,
 }
 
 impl<'a> From<&'a v1::NodeStatus> for Node<'a> {
@@ -531,6 +549,7 @@ impl<'a> From<&'a v1::NodeStatus> for Node<'a> {
             draining: node.draining,
             storage: node.storage.as_ref().map(Into::into),
             file_checks: node.file_checks.as_ref().map(Into::into),
+            zookeeper_distance_millis: node.zookeeper_distance_millis.try_into().ok(),
         }
     }
 }

@@ -1,7 +1,9 @@
-//! The output of `status`: routers, data nodes, backups, triggers, and shards that can't serve.
+//! The output of `status`: routers, data nodes, zones, backups, triggers, and shards that can't
+//! serve.
 
 mod backups;
 mod file_checks;
+mod zones;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -45,6 +47,7 @@ pub(crate) fn cluster_with(status: &StatusResponse, internal: u32, wide: bool) -
         parts.push(routers(status));
     }
     parts.push(nodes(status, wide));
+    parts.extend(zones::parts(status, wide));
     parts.extend(file_checks::table(&status.nodes, wide));
     parts.extend(backups::table(&status.backups));
     parts.extend(super::triggers::table(&status.triggers, wide));
@@ -88,6 +91,7 @@ fn troubles(status: &StatusResponse) -> String {
     let failing = status.triggers.iter().filter(|it| it.failing).count() as u32;
     let checks = status.nodes.iter().flat_map(|node| &node.file_checks);
     let damaged: u32 = checks.map(|it| it.damaged_shards().len() as u32).sum();
+    let lost = status.zones.iter().filter(|it| zones::is_lost(it)).count() as u32;
     let troubles = [
         (problems, count(problems, "shard") + " CAN'T SERVE"),
         (
@@ -95,6 +99,7 @@ fn troubles(status: &StatusResponse) -> String {
             count(status.under_replicated_shards, "shard") + " UNDER-REPLICATED",
         ),
         (down as u32, format!("{down} of {nodes} data nodes DOWN")),
+        (lost, format!("{lost} of {} zones LOST", status.zones.len())),
         (
             silent,
             format!("{silent} of {servers} ZooKeeper servers DOWN"),

@@ -25,7 +25,10 @@ secret = "the reader's long secret"
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_browser_works_with_tables_and_items_and_sees_a_node_die() {
-    let mut cluster = ClusterOptions::new(3, 0).prepare().await;
+    let mut cluster = ClusterOptions::new(0, 0).prepare().await;
+    for zone in ["--zone=<i>a</i>", "--zone=b", "--zone=c"] {
+        cluster.add_node(&[zone]);
+    }
     let path = |name: &str| cluster.directory.path().join(name).display().to_string();
     let (keys, audit, backups) = (path("keys.toml"), path("audit.log"), path("backups"));
     fs::write(&keys, KEYS).unwrap();

@@ -17,6 +17,7 @@ mod disks;
 mod dynamodb;
 mod failover;
 mod global_tables;
+mod home;
 mod import;
 mod large_values;
 mod leases;

@@ -35,7 +35,7 @@ pub(crate) async fn split(cli: &Cli, arguments: &[&str]) -> String {
     .await
 }
 
-async fn call(client: &Client, operation: &str, request: &Value) -> Value {
+pub(crate) async fn call(client: &Client, operation: &str, request: &Value) -> Value {
     let request = request.to_string();
     let answer = eventually(operation, WITHIN, || client.dynamodb(operation, &request)).await;
     serde_json::from_slice(&answer).unwrap()

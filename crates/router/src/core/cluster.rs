@@ -10,3 +10,5 @@ mod shards;
 mod splits;
 pub(crate) mod status;
 pub(crate) mod survey;
+pub(crate) mod zones;
+pub(crate) mod zookeeper;

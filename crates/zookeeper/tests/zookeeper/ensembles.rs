@@ -92,6 +92,13 @@ async fn a_session_goes_on_with_another_server_when_its_own_dies_or_falls_silent
         })
         .await;
         assert_eq!(id(&session), before);
+        // A new monitor asks at once.
+        let monitor = ServerMonitor::start(&options).unwrap();
+        eventually("one server leads", DEADLINE, || async {
+            let leaders = monitor.servers().into_iter().filter(|it| it.leads);
+            leaders.map(|it| it.round_trip.is_some()).eq([true])
+        })
+        .await;
         // The watch reports changes by other sessions.
         eventually("the observer writes", DEADLINE, || async {
             observer.set("/watched", "x".into(), round).await.is_ok()

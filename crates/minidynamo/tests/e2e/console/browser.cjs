@@ -404,6 +404,11 @@ async function seesANodeDie() {
   await page.waitForFunction(() => [".map .missing", ".map .leader"].every((it) => document.querySelectorAll(it).length === 6));
   await follow("Overview");
   await see("1 of 3 data nodes is down");
+  await see("Zone <i>a</i> is lost.");
+  await page.getByRole("row", { name: /^b up 1 of 1 \d+ \? – [\d.,]+ ms$/ }).waitFor();
+  const ResourceArn = (await dynamodb("DescribeTable", {})).Table.TableArn;
+  await dynamodb("TagResource", { ResourceArn, Tags: [{ Key: "minidynamo:home", Value: "nowhere" }] });
+  await page.getByRole("row", { name: /^people nowhere no replica of \d+ shards/ }).waitFor();
   await page.locator(".tile.down").getByText("Disk and cache: not known").waitFor();
   await page.locator(".tile:not(.down) .storage").getByText(/\d ×/).first().waitFor();
 }

@@ -82,6 +82,7 @@ mod tests {
                     backup_store: None,
                     backup_store_trouble: None,
                     offer: coordination::records::RouterOffer::default(),
+                    distances: coordination::records::RouterDistances::default(),
                     address: format!("{host}:7400"),
                     dynamodb: Some(format!("{host}:8000")),
                     level: model::Level::CURRENT,

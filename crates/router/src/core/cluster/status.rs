@@ -16,6 +16,7 @@ use super::security;
 use super::shards::Shards;
 use super::splits::{self, SplitCounts};
 use super::survey::{Survey, Surveys};
+use super::zones::{self, Home};
 use crate::core::access::last_used;
 use crate::core::admin::Admin;
 use crate::core::background::report::{self, TableBackups};
@@ -37,6 +38,7 @@ pub(crate) struct Status {
     pub(crate) controller: Option<RouterId>,
     pub(crate) nodes: Vec<NodeReport>,
     pub(crate) zookeeper: Vec<Server>,
+    pub(crate) homes: Vec<Home>,
     /// Has the tables.
     pub(crate) snapshot: Arc<Snapshot>,
     pub(crate) shards: Shards,
@@ -116,6 +118,8 @@ pub(crate) async fn status(
     let (splits, about_splits) = splits::examine(&placed, &admin.reports.oversized());
     notices.extend(about_splits);
     notices.extend(without_room(&placed));
+    let homes = zones::homes(&placed);
+    notices.extend(zones::notices(&placed, &homes));
     notices.extend(unreadable_indexes(&tables));
     notices.extend(report::notices(admin));
     notices.extend(unlisted(&snapshot, &answers));
@@ -131,6 +135,7 @@ pub(crate) async fn status(
         controller: cluster.controller,
         nodes: nodes.collect(),
         zookeeper,
+        homes,
         snapshot,
         shards,
         splits,

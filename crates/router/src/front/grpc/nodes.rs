@@ -57,6 +57,7 @@ pub(super) fn node_status(node: &NodeReport) -> NodeStatus {
         disk_free_bytes: answer.disk.map_or(0, |disk| disk.free_bytes),
         storage: answer.storage.clone(),
         file_checks: answer.file_checks.clone(),
+        zookeeper_distance_millis: answer.zookeeper_distance_millis,
         ..status
     }
 }

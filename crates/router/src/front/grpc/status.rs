@@ -3,13 +3,15 @@
 use api::Error;
 use api::v1::{
     AccessKeyUse, RouterStatus, ShardProblem, StatusRequest, StatusResponse, TableBackups,
-    TransactionCounters, TriggerStatus, ZookeeperServer,
+    TableHome, TransactionCounters, TriggerStatus, ZoneStatus, ZookeeperServer,
 };
 use model::TableState;
 
 use super::nodes::node_status;
 use crate::core::background::trigger_health::TriggerHealth;
 use crate::core::cluster::list_nodes::NodeReport;
+use crate::core::cluster::status::Status;
+use crate::core::cluster::{zones, zookeeper};
 use crate::core::database::Database;
 use crate::core::database::call::Call;
 
@@ -34,12 +36,14 @@ pub(crate) async fn status(
     status.notices.extend(undecidable.iter().map(|id| {
         format!("transaction {id} locks its items until you decide it: see `minidynamo transaction {id}`")
     }));
+    let places = places(&status);
     let routers = status.routers.into_iter().map(|(id, router)| RouterStatus {
         id: id.to_string(),
         address: router.address,
         dynamodb_address: router.dynamodb.unwrap_or_default(),
         controller: status.controller == Some(id),
         backup_store_trouble: router.backup_store_trouble.unwrap_or_default(),
+        zookeeper_distance_millis: router.distances.zookeeper_millis,
     });
     let zookeeper = status.zookeeper.into_iter().map(|it| ZookeeperServer {
         address: it.address,
@@ -105,7 +109,35 @@ pub(crate) async fn status(
         zookeeper_servers: zookeeper.collect(),
         access_keys: access_keys.collect(),
         triggers: triggers(status.triggers),
+        ..places
     })
+}
+
+/// The fields about zones, homes and ZooKeeper's leader.
+fn places(status: &Status) -> StatusResponse {
+    let zones = zones::zones(&status.nodes).into_iter();
+    let zones = zones.map(|(name, it)| ZoneStatus {
+        name: name.to_owned(),
+        nodes: it.nodes,
+        reachable_nodes: it.reachable_nodes,
+        leaders: it.leaders,
+        round_trip_micros: it.round_trip_micros.into_iter().collect(),
+    });
+    let homes = status.homes.iter().map(|it| TableHome {
+        table: it.table.to_string(),
+        zone: it.zone.clone(),
+        shards: it.shards,
+        led_at_home: it.led_at_home,
+        without_voter: it.without_voter,
+    });
+    let (leader, zone) = zookeeper::leader(&status.zookeeper, &status.routers).unwrap_or_default();
+    StatusResponse {
+        zones: zones.collect(),
+        homes: homes.collect(),
+        zookeeper_leader: leader,
+        zookeeper_leader_zone: zone.unwrap_or_default(),
+        ..StatusResponse::default()
+    }
 }
 
 fn triggers(mut all: Vec<TriggerHealth>) -> Vec<TriggerStatus> {
