@@ -67,8 +67,9 @@ export function homeSection(status) {
 export function zookeeperSection({ zookeeper_leader: leader, zookeeper_leader_zone: zone, routers, nodes }) {
   /** @type {(address: string, remark: string) => HTMLElement} */
   const chip = (address, remark) => h("li", {}, address, h("span", { class: "hint" }, ` ${remark}`));
-  const distant = [...routers, ...nodes].filter((it) => it.zookeeper_distance_millis);
-  const chips = distant.map((it) => chip(it.address, `is ${it.zookeeper_distance_millis} ms from its server`));
+  const chips = Object.entries({ router: routers, "data node": nodes }).flatMap(([kind, processes]) =>
+    processes.flatMap(({ address, zookeeper_distance_millis: millis }) => (millis ? [chip(address, `${kind}, ${millis} ms from its server`)] : [])),
+  );
   if (leader) chips.unshift(chip(leader, zone ? `leader, in zone ${zone}` : "leader"));
   return chips.length > 0 ? [h("h2", {}, "ZooKeeper"), h("ul", { class: "chips" }, chips)] : [];
 }

@@ -8,9 +8,11 @@ use serde_json::{Value, json};
 use crate::splits::call;
 use crate::support::{Cluster, ClusterOptions, eventually};
 
+const WITHIN: Duration = Duration::from_secs(60);
+
 /// Waits until `status` has these values at these paths.
 async fn status_has(cluster: &Cluster, expected: &[(&str, u64)]) -> Value {
-    eventually("the status", Duration::from_secs(60), || async {
+    eventually("the status", WITHIN, || async {
         let text = cluster.cli().ok(&["status", "--output", "json"]).await;
         let status: Value = serde_json::from_str(&text).unwrap();
         let has = |&(path, value): &(&str, u64)| status.pointer(path) == Some(&json!(value));
@@ -39,7 +41,13 @@ async fn the_home_leads_a_table_its_index_and_split_shards_and_can_leave_a_lost_
     });
     let created = call(&client, "CreateTable", &table).await;
     let arn = &created["TableDescription"]["TableArn"];
-    let tag = |zone| json!({"ResourceArn": arn, "Tags": [home(zone)]});
+    let tag = async |zone| {
+        let request = json!({"ResourceArn": arn, "Tags": [home(zone)]}).to_string();
+        eventually("the tag", WITHIN, || {
+            client.dynamodb("TagResource", &request)
+        })
+        .await;
+    };
     status_has(&cluster, &[("/zones/0/leaders", 4)]).await;
 
     cluster
@@ -49,13 +57,13 @@ async fn the_home_leads_a_table_its_index_and_split_shards_and_can_leave_a_lost_
     status_has(&cluster, &[("/homes/0/led_at_home", 5)]).await;
 
     cluster.nodes[0].kill();
-    call(&client, "TagResource", &tag("c")).await;
+    tag("c").await;
     let moved = [("/zones/0/reachable_nodes", 0), ("/zones/2/leaders", 5)];
     let status = status_has(&cluster, &moved).await;
     let round_trips = status["zones"][2]["round_trip_micros"].as_object().unwrap();
     assert!(round_trips.keys().eq(["b"]), "{status}");
 
-    call(&client, "TagResource", &tag("nowhere")).await;
+    tag("nowhere").await;
     status_has(&cluster, &[("/homes/0/without_voter", 5)]).await;
     let text = cluster.cli().ok(&["status"]).await;
     assert!(

@@ -82,6 +82,7 @@ async fn furnish(session: SharedCoordination) -> Election {
         backup_store: None,
         backup_store_trouble: None,
         offer: coordination::records::RouterOffer::default(),
+        distances: coordination::records::RouterDistances::default(),
         security: coordination::records::RouterSecurity::default(),
         level: model::Level::CURRENT,
         address: "127.0.0.1:2".into(),

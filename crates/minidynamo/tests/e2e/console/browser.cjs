@@ -42,7 +42,7 @@ async function dynamodb(operation, request) {
   const body = JSON.stringify({ TableName: "people", ...request });
   const response = await fetch(`${url}/api/dynamodb/${operation}`, { method: "POST", headers, body });
   assert.ok(response.ok, await response.clone().text());
-  return response.json();
+  return operation === "TagResource" ? undefined : response.json();
 }
 
 const stored = async (Key) => (await dynamodb("GetItem", { Key, ConsistentRead: true })).Item;
