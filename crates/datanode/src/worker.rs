@@ -232,7 +232,7 @@ impl Worker {
             } => self.stop_damaged(shard, version, detail, turn),
             Input::Levels(levels) => self.levels = levels::Levels(levels),
             Input::Distances(millis) => {
-                self.allowances = preferred_leader::Allowances::new(&millis, &self.tuning)
+                self.allowances = preferred_leader::Allowances::new(&millis, &self.tuning);
             }
             Input::HandOver => self.hand_over(turn),
         }

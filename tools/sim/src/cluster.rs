@@ -32,7 +32,7 @@ use crate::disks::{Death, NodeDisks};
 use crate::functions::SimulatedFunctions;
 use crate::host::{Exit, Host, STOPPED};
 use crate::invariants::{CutOnlyWhenShort, Disks, FoundLog, Invariants, Rest};
-use crate::network::{HostId, SimulatedNetwork};
+use crate::network::{HostId, Regions, SimulatedNetwork};
 use crate::probe::{Leaders, Probe, Tamper};
 use crate::reports::Witness;
 use crate::rng::Rng;
@@ -86,7 +86,7 @@ pub struct Cluster {
     /// The fewest replicas that a table of the workload has.
     fewest_replicas: Option<u32>,
     is_large: bool,
-    has_regions: bool,
+    regions: Option<Regions>,
     split_bytes: u64,
     journal: Option<SharedJournal>,
     /// Faults of the messages between replicas.
@@ -154,7 +154,7 @@ impl Cluster {
             fewest_replicas: scenario.workload.tables.iter().map(|it| it.replicas).min(),
             has_jobs: scenario.workload.jobs,
             is_large: scenario.is_large(),
-            has_regions: regions.is_some(),
+            regions,
             split_bytes: splits.map_or(router::DEFAULT_SPLIT_BYTES, |it| it.bytes),
             journal,
             tuning: tuning(seed, scenario),
@@ -285,7 +285,7 @@ impl Cluster {
             self.leaders.clone(),
         );
         let (storage, is_large) = (Arc::new(disks.clone()), self.is_large);
-        let region = id.region().filter(|_| self.has_regions);
+        let region = self.regions.and(id.region());
         let (tuning, in_flight) = (self.tuning.clone(), self.in_flight.clone());
         host.start(&self.network, move |environment, exit| {
             let mut options = datanode::Options::new(coordination, "/data".into(), id.at(PORT));

@@ -60,13 +60,13 @@ async fn write_steadily(round_trip: Duration, bytes: usize) -> Most {
         Joined::new(store.clone()),
         bytes::Bytes::from(vec![0; bytes]),
     );
-    let set = |path| joined.set(path, data.clone(), 0);
-    set("/first").await.unwrap();
-    set("refused at once").await.unwrap_err();
+    let write = |path| joined.set(path, data.clone(), 0);
+    write("/first").await.unwrap();
+    write("refused at once").await.unwrap_err();
     let waits = join_all((0..300).map(|number| async move {
         sleep(number * MILLI).await;
         let begun = Instant::now();
-        set("/a").await.unwrap();
+        write("/a").await.unwrap();
         begun.elapsed().saturating_sub(round_trip)
     }));
     let wait = waits.await.into_iter().max().unwrap();

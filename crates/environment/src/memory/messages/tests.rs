@@ -34,6 +34,7 @@ impl Script {
                 refuse,
             },
             is_stream,
+            arrived: None,
             position: Position::default(),
             message_bytes: 0,
             taken_bytes: 0,

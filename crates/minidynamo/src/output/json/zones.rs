@@ -27,6 +27,7 @@ impl<'a> From<&'a v1::ZoneStatus> for Zone<'a> {
 }
 
 #[derive(Serialize)]
+#[allow(clippy::struct_field_names)] // As in the output.
 pub(super) struct Home<'a> {
     table: &'a str,
     zone: &'a str,

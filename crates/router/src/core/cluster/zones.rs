@@ -18,6 +18,7 @@ pub(crate) struct Zone {
 }
 
 /// A table with a home. The shards of its indexes count too.
+#[allow(clippy::struct_field_names)] // As in the output.
 pub(crate) struct Home {
     pub(crate) table: TableName,
     pub(crate) zone: String,
