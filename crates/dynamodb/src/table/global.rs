@@ -54,7 +54,7 @@ impl Wish {
 }
 
 impl Regions {
-    /// An archive ends without a change of the settings. So the wishes follow the archive here, and
+    /// An archive can end without a change of the settings. So the wishes follow the archive here, and
     /// no region reads of a period that the table lacks.
     fn of(table: &Table) -> Option<Self> {
         let stored = stored(&table.settings);
@@ -152,8 +152,11 @@ pub(super) fn change_replicas(
         ..Regions::default()
     });
     regions.refuse_removed(own)?;
-    let signers = replica_regions(&before);
-    if !signers.is_empty() && !signers.contains(&own) {
+    let mut signers = replica_regions(&before);
+    if signers.is_empty() {
+        signers.extend(regions.wishes.keys());
+    }
+    if !signers.contains(&own) {
         return Err(Error::validation(format!(
             "The table has no replica in {own}: sign this request for one of {}",
             listed(signers.into_iter())

@@ -54,7 +54,7 @@ fn after(request: Value) -> Table {
     table
 }
 
-/// Does what a router does, which ends an archive without a change of the settings.
+/// Does what a router does, but ends an archive without a change of the settings.
 fn recover(table: &mut Table, region: &str, days: Option<u32>) -> Result<(), Error> {
     let (settings, recovery_days) = global::wish_recovery(table, Region::new(region), days)?;
     let archives = &mut table.features.backups.archives;
@@ -146,6 +146,16 @@ fn only_the_last_region_deletes_the_table() {
     change(&mut table, "c", replica("Create", "a")).unwrap();
     change(&mut table, "a", replica("Delete", "c")).unwrap();
     assert_eq!(delete(&table, "a"), Ok(()));
+}
+
+#[test]
+fn a_region_without_a_replica_does_not_replace_the_last_one() {
+    let mut table = after(replica("Create", "b"));
+    change(&mut table, "a", replica("Delete", "b")).unwrap();
+    assert_refused(
+        change(&mut table, "c", replica("Create", "b")),
+        "one of [a]",
+    );
 }
 
 #[test]

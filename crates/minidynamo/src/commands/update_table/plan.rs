@@ -51,7 +51,11 @@ pub(super) fn steps(args: &Args, definition: &Value) -> Result<Vec<Step>, Failur
         steps.push(Step::new("--untag", "UntagResource", request));
     }
     let wanted = args.deletion_protection.map(|it| it == Switch::On);
-    if let Some(wanted) = wanted.filter(|it| *it != (table["DeletionProtectionEnabled"] == true)) {
+    // A global table is protected if any region is, and the flag is for all of them.
+    let is_global = table["Replicas"].is_array();
+    if let Some(wanted) =
+        wanted.filter(|it| is_global || *it != (table["DeletionProtectionEnabled"] == true))
+    {
         let request = json!({ "TableName": name, "DeletionProtectionEnabled": wanted });
         steps.push(Step::new("--deletion-protection", "UpdateTable", request));
     }
@@ -220,12 +224,25 @@ mod tests {
             },
             "TimeToLiveDescription": {"AttributeName": "until", "TimeToLiveStatus": "ENABLED"},
         });
+        plan_for(&definition, options)
+    }
+
+    fn plan_for(definition: &Value, options: &str) -> Result<Vec<Step>, Failure> {
         let line = format!("minidynamo update-table shop {options}");
         let cli = Cli::read(line.split(' ')).map_err(|it| Failure::usage(it.to_string()))?;
         let Command::UpdateTable(args) = cli.command else {
             unreachable!();
         };
-        steps(&args, &definition)
+        steps(&args, definition)
+    }
+
+    #[test]
+    fn protection_reaches_all_regions_even_if_one_has_it() {
+        let table = json!({"Table": {"DeletionProtectionEnabled": true, "Replicas": [{}]}});
+        assert_eq!(
+            plan_for(&table, "--deletion-protection on").unwrap().len(),
+            1
+        );
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use api::v1::{StatusResponse, ZoneStatus};
 
 use crate::output::table::{self, Column, alarm, cell};
+use crate::output::terminal::escape;
 
 /// With more zones, only `--wide` has a column of round trips for each.
 const MOST_COLUMNS: usize = 5;
@@ -75,7 +76,10 @@ fn zookeeper(status: &StatusResponse) -> String {
     let leader = match (&*status.zookeeper_leader, &*status.zookeeper_leader_zone) {
         ("", _) => None,
         (address, "") => Some(format!("ZooKeeper's leader is {address}\n")),
-        (address, zone) => Some(format!("ZooKeeper's leader is {address}, in zone {zone}\n")),
+        (address, zone) => {
+            let zone = escape(zone.as_bytes(), &[]);
+            Some(format!("ZooKeeper's leader is {address}, in zone {zone}\n"))
+        }
     };
     let (routers, nodes) = (status.routers.iter(), status.nodes.iter());
     let routers = routers.map(|it| ("router", &it.address, it.zookeeper_distance_millis));

@@ -110,7 +110,7 @@ pub(crate) async fn turn_off(
             if set_period(admin, &entry, (settings, days)).await? {
                 return Ok(());
             }
-        } else if record::try_cancel(admin, &entry, archive, deadline).await? {
+        } else if record::try_cancel(admin, &entry, settings, archive, deadline).await? {
             note_end(admin, &entry.value, Ending::TurnedOff).await;
             return Ok(());
         }

@@ -168,7 +168,15 @@ pub(super) async fn cancel(
         let Some(archive) = chooses(&entry.value) else {
             return Ok(None);
         };
-        if try_cancel(admin, &entry, archive, deadline).await? {
+        if try_cancel(
+            admin,
+            &entry,
+            entry.value.settings.clone(),
+            archive,
+            deadline,
+        )
+        .await?
+        {
             return Ok(Some(entry));
         }
     }
@@ -178,6 +186,7 @@ pub(super) async fn cancel(
 pub(super) async fn try_cancel(
     admin: &Admin,
     entry: &TableEntry,
+    settings: TableSettings,
     archive: Archive,
     deadline: Instant,
 ) -> Result<bool, Error> {
@@ -188,5 +197,5 @@ pub(super) async fn try_cancel(
         Err(Error::Database(_)) => table.features.next_version(admin.now_millis()),
         version => version?,
     };
-    set(admin, entry, (version, backups), deadline).await
+    set_with(admin, entry, settings, (version, backups), deadline).await
 }
