@@ -65,7 +65,13 @@ async fn the_home_leads_a_table_its_index_and_split_shards_and_can_leave_a_lost_
 
     tag("nowhere").await;
     status_has(&cluster, &[("/homes/0/without_voter", 5)]).await;
-    let text = cluster.cli().ok(&["status"]).await;
+    let text = eventually("the node's session has ended", WITHIN, || async {
+        let text = cluster.cli().ok(&["status"]).await;
+        text.contains("Add nodes only in place of the lost zone")
+            .then(|| text.clone())
+            .ok_or(text)
+    })
+    .await;
     assert!(
         text.contains("\"nowhere\" of table people is no data node's zone"),
         "{text}"

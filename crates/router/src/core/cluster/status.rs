@@ -237,6 +237,16 @@ fn repairs(cluster: &Cluster<'_>) -> Vec<String> {
         ),
     ];
     let mut notices: Vec<String> = all.into_iter().filter_map(say).collect();
+    let zones = |nodes: &mut dyn Iterator<Item = &NodeId>| {
+        let zones = nodes.filter_map(|it| members.get(it)?.zone.as_ref());
+        zones.collect::<BTreeSet<_>>().len()
+    };
+    if stuck > 0 && zones(&mut live.iter()) < zones(&mut members.keys()) {
+        notices.push(
+            "Add nodes only in place of the lost zone, or another zone can get a shard's majority."
+                .to_owned(),
+        );
+    }
     notices.extend(draining(cluster, &needed));
     notices
 }
