@@ -14,6 +14,7 @@ mod controls;
 mod deletion;
 mod dev;
 mod disks;
+mod distance;
 mod dynamodb;
 mod failover;
 mod global_tables;

@@ -1,4 +1,4 @@
-//! What distance may cost in a healthy cluster. The client uses the router of region 0.
+//! What distance may cost in a healthy cluster. The client uses the router of one region.
 //!
 //! | property | meaning |
 //! |---|---|
@@ -40,6 +40,7 @@ impl Course {
 
 struct Trial<'a> {
     worker: &'a Worker,
+    region: u8,
     client: &'a Client,
     leaders: Leaders,
     shards: Vec<ShardId>,
@@ -55,9 +56,19 @@ impl Worker {
             sleep(Duration::from_secs(3)).await;
             let mut shards = leaders.shards();
             shards.retain(|it| !others.contains(it));
+            let leads = |region, shard| region_of(&leaders, shard) == Some(region);
+            let region = match course {
+                // A transaction needs two near leaders, which not each region has.
+                Course::RoundTrips => (0..3)
+                    .max_by_key(|&it| shards.iter().filter(|&&shard| leads(it, shard)).count())
+                    .unwrap_or(0),
+                Course::FullLink | Course::FarHome => 0,
+            };
             let trial = Trial {
                 worker: self,
-                client: &self.each_router[0].with_timeout(Duration::from_secs(10)),
+                region,
+                client: &self.each_router[usize::from(region)]
+                    .with_timeout(Duration::from_secs(10)),
                 leaders,
                 shards,
                 too_slow: Mutex::default(),
@@ -74,16 +85,20 @@ impl Worker {
     }
 }
 
+fn region_of(leaders: &Leaders, shard: ShardId) -> Option<u8> {
+    leaders.of(shard)?.1.region()
+}
+
 fn key(shard: u32, name: &str) -> Bytes {
     key_in(HashRange::divide(Course::SHARDS)[shard as usize], name)
 }
 
 impl Trial<'_> {
-    /// The numbers of the shards that are led in region 0, or else of the others.
+    /// The numbers of the shards that are led in the client's region, or else of the others.
     fn led(&self, is_near: bool) -> Vec<u32> {
-        let region = |shard| self.leaders.of(shard)?.1.region();
         let shards = self.shards.iter();
-        let chosen = shards.filter(|it| (region(**it) == Some(0)) == is_near);
+        let chosen =
+            shards.filter(|it| (region_of(&self.leaders, **it) == Some(self.region)) == is_near);
         chosen.map(|it| it.number).collect()
     }
 

@@ -131,9 +131,11 @@ impl Cluster {
             "datanode".to_owned(),
             format!("--zookeeper={zookeeper}"),
             format!("--data-dir={}", self.data_dir(index).display()),
-            format!("--listen=127.0.0.1:{}", free_port()),
             "--admin-listen=127.0.0.1:0".to_owned(),
         ];
+        if !arguments.iter().any(|it| it.starts_with("--listen")) {
+            all.push(format!("--listen=127.0.0.1:{}", free_port()));
+        }
         // Replicas must move on a machine with little free space too.
         if !arguments
             .iter()
