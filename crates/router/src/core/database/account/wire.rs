@@ -50,7 +50,12 @@ impl Database {
             | Subject::TransactGet(_) => Reach::Majority,
             _ => Reach::AnyReplica,
         };
-        least_time(replicas.collect(), reach, took)
+        // Over several shards, a transaction takes that way to prepare, and again to commit.
+        let shard_of = |write: &model::Write| table.shard_of(write.key.hash()).map(|it| it.0);
+        let is_spread = matches!(subject, Subject::TransactWrite([first, others @ ..], _)
+            if others.iter().any(|it| it.0.name() != first.0.name() || shard_of(&it.1) != shard_of(&first.1)));
+        let phases = 1 + u32::from(is_spread);
+        Some(phases * least_time(replicas.collect(), reach, took / phases)?)
     }
 }
 
