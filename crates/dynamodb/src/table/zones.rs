@@ -69,11 +69,21 @@ impl Zones<'_> {
         Ok(())
     }
 
+    /// The replicated tables that would not survive the loss of a zone, although there are enough
+    /// zones for that.
+    pub fn at_risk<'t>(&self, tables: impl Iterator<Item = &'t Table>) -> Vec<&'t str> {
+        let could_survive =
+            self.names().len() >= ZONES && self.members.values().all(Option::is_some);
+        let is_at_risk = |it: &Shard| it.nodes.len() >= ZONES && !self.is_spread(it);
+        let tables = tables.filter(|it| could_survive && it.shards.iter().any(is_at_risk));
+        tables.map(|it| it.name.as_str()).collect()
+    }
+
     /// Whether a majority survives the loss of any zone. Then each zone has a voter.
     fn is_spread(&self, shard: &Shard) -> bool {
         let zones = || shard.nodes.iter().filter_map(|it| *self.members.get(it)?);
         let survives = |lost| zones().filter(|it| *it != lost).count() > shard.nodes.len() / 2;
-        self.names().into_iter().all(survives) || mutant!(ReplicaWithoutVoter)
+        (zones().next().is_some() && zones().all(survives)) || mutant!(ReplicaWithoutVoter)
     }
 
     fn names(&self) -> BTreeSet<&str> {
@@ -82,6 +92,8 @@ impl Zones<'_> {
 
     fn refusal(&self, reason: &str) -> Error {
         let names = Vec::from_iter(self.names());
-        unsupported(&format!("{UPDATES} {reason}: its zones are {names:?}"))
+        unsupported(&format!(
+            "{UPDATES} {reason}: the cluster's zones are {names:?}"
+        ))
     }
 }

@@ -91,7 +91,7 @@ fn a_replica_needs_three_zones_that_share_each_shard() {
             "a b d",
             &[0, 1, 2],
             "a",
-            r#"c: its zones are ["a", "b", "d"]"#,
+            r#"c: the cluster's zones are ["a", "b", "d"]"#,
         ),
         ("a b c", &[0, 1, 2], "d", "signed for the region d"),
         ("local b c", &[0, 1, 2], "local", "signed for"),
@@ -106,6 +106,22 @@ fn a_replica_needs_three_zones_that_share_each_shard() {
     zones.index_tables.push(&index);
     let changed = change_in(&zones, &mut placed(&[0, 1, 2]), "a", strong());
     assert_refused(changed, "in one zone");
+}
+
+#[test]
+fn a_table_is_at_risk_only_if_other_zones_could_hold_it() {
+    for (zones, nodes, count) in [
+        ("a b c a", &[0, 1, 3][..], 1),
+        ("a b c a", &[0, 1, 2], 0),
+        ("a b c a", &[0], 0),
+        ("a b a", &[0, 1, 2], 0),
+    ] {
+        assert_eq!(
+            in_zones(zones).at_risk([&placed(nodes)].into_iter()).len(),
+            count,
+            "{zones} {nodes:?}"
+        );
+    }
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ::dynamodb::table::Zones;
 use model::{NodeId, TableName};
 
 use super::list_nodes::NodeReport;
@@ -80,7 +81,21 @@ pub(super) fn homes(cluster: &Cluster<'_>) -> Vec<Home> {
     homes
 }
 
-/// Names each home in which a shard has no voter.
+/// Names the tables that depend on one zone, such as those created while another one was lost.
+fn at_risk(cluster: &Cluster<'_>) -> Option<String> {
+    let members = cluster.snapshot.members.values();
+    let zones = Zones {
+        members: members.map(|it| (it.id, it.zone.as_deref())).collect(),
+        index_tables: Vec::new(),
+        eventual_as_strong: false,
+    };
+    let tables = zones.at_risk(cluster.tables());
+    (!tables.is_empty()).then(|| {
+        format!("Table {} would not survive the loss of one zone: its replicas spread once all nodes are up.", named(tables))
+    })
+}
+
+/// Names each home in which a shard has no voter, and the tables [at risk](at_risk).
 pub(super) fn notices(cluster: &Cluster<'_>, homes: &[Home]) -> Vec<String> {
     let mut tables = BTreeMap::<&str, Vec<&str>>::new();
     for home in homes.iter().filter(|it| it.without_voter > 0) {
@@ -99,5 +114,9 @@ pub(super) fn notices(cluster: &Cluster<'_>, homes: &[Home]) -> Vec<String> {
         let tables = named(tables);
         format!("The home \"{zone}\" of table {tables} {trouble} the tag minidynamo:home.")
     };
-    tables.into_iter().map(notice).collect()
+    tables
+        .into_iter()
+        .map(notice)
+        .chain(at_risk(cluster))
+        .collect()
 }
