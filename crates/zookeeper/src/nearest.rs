@@ -9,7 +9,7 @@ use std::time::Duration;
 use coordination::{Error, path};
 use futures::StreamExt as _;
 use futures::future::join_all;
-use futures::stream::FuturesUnordered;
+use futures::stream;
 use tokio::time::{Instant, timeout_at};
 use zookeeper_client as zk;
 
@@ -17,8 +17,9 @@ use crate::addresses::accepts_within;
 
 /// A shorter round trip is good enough.
 const DISTANT: Duration = Duration::from_millis(5);
-/// With one near server of three, one choice in 40 stays distant.
-const MORE_SESSIONS: usize = 8;
+/// With one near server of three, one search in 1,000 finds only distant ones.
+const MORE_SESSIONS: usize = 16;
+const AT_ONCE: usize = 8;
 const CHOICE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A single read may be slow for other reasons than distance.
 const READS: usize = 3;
@@ -39,13 +40,13 @@ pub(super) async fn choose<F: Future<Output = Result<zk::Client, Error>>>(
         if least < DISTANT || !only_some_accept(servers, least / 2).await {
             return;
         }
-        let mut others = FuturesUnordered::new();
-        for _ in 0..MORE_SESSIONS {
-            others.push(async {
-                let client = open().await.ok()?;
-                Some((round_trip(&client).await, client))
-            });
-        }
+        let another = |_| async {
+            let client = open().await.ok()?;
+            Some((round_trip(&client).await, client))
+        };
+        let mut others = stream::iter(0..MORE_SESSIONS)
+            .map(another)
+            .buffer_unordered(AT_ONCE);
         while least >= DISTANT
             && let Some(other) = others.next().await
         {

@@ -34,7 +34,7 @@ async fn a_session_prefers_the_near_server_and_tells_its_distance_after_a_failov
     let hosts = format!("{},{},127.0.0.1:{down}", near.hosts(), far.hosts());
     let sessions = join_all((0..24).map(|_| connect(&hosts))).await;
     let distant = join_all(sessions.iter().map(is_distant)).await;
-    // By chance alone, it would be every second one, and not one in 512.
+    // By chance alone, it would be every second one.
     assert!(distant.iter().filter(|it| **it).count() < 4, "{distant:?}");
 
     let session = &sessions[distant.iter().position(|it| !it).unwrap()];
