@@ -11,7 +11,7 @@ use std::io::{BufRead, Read as _, Write as _};
 use bytes::Bytes;
 use dynamodb::item_file;
 use dynamodb::json::Json;
-use items::{EncodedItem, KeySchema};
+use items::KeySchema;
 use model::{Key, Timestamp};
 
 use crate::Header;
@@ -39,7 +39,7 @@ pub(crate) fn write_items(items: Vec<Bytes>) -> Bytes {
     let mut out = Packer::new();
     for item in items {
         out.text.extend_from_slice(b"{\"Item\":");
-        item_file::write(EncodedItem::from_bytes(item), &mut out.text);
+        item_file::write(&item, &mut out.text);
         out.text.push(b'}');
         out.end_line();
     }
@@ -86,10 +86,10 @@ pub(crate) fn write_changes(header: &Header, changes: Vec<ChangeLine>) -> Result
             text,
             r#"{{"Source":{source},"Position":"{position}","Timestamp":"{timestamp}","Key":"#
         );
-        item_file::write(key, text);
+        item_file::write(key.as_bytes(), text);
         if let Some(item) = item {
             text.extend_from_slice(b",\"Item\":");
-            item_file::write(EncodedItem::from_bytes(item), text);
+            item_file::write(&item, text);
         }
         text.push(b'}');
         out.end_line();

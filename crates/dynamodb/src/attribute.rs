@@ -1,17 +1,12 @@
-//! Attribute values as JSON: `{"S": "text"}`, `{"N": "1.5"}`, `{"L": [{"BOOL": true}]}`, …
+//! Reads attribute values from JSON: `{"S": "text"}`, `{"N": "1.5"}`, `{"L": [{"BOOL": true}]}`, …
 
 use std::collections::BTreeSet;
-use std::fmt::Display;
 
 use base64::Engine;
-use base64::display::Base64Display;
-use base64::engine::general_purpose::{GeneralPurpose, STANDARD as BASE64};
+use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use items::limits::{MAX_DEPTH, MAX_NAME_BYTES};
-use items::{
-    Attributes, EncodedItem, Field, InvalidNumber, Number, UpdateError, Value, ValueRef, View,
-};
-use serde::ser::{Serialize, SerializeMap, Serializer};
+use items::{Attributes, EncodedItem, Field, InvalidNumber, Number, UpdateError, Value};
 
 use crate::Error;
 use crate::error::{MAX_QUOTED_BYTES, shortened};
@@ -178,81 +173,6 @@ fn parse_set<T: Ord>(
         return Err(Error::invalid_value("Input collection contains duplicates"));
     }
     Ok(set)
-}
-
-/// Prints an item as JSON, straight from its encoding.
-#[derive(Debug, Clone)]
-pub(crate) struct ItemJson(pub(crate) EncodedItem);
-
-impl Serialize for ItemJson {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        stint::give_way();
-        let attributes = self.0.iter();
-        serializer.collect_map(attributes.map(|(name, value)| (name, ValueJson(value, MAX_DEPTH))))
-    }
-}
-
-/// A value and how many of its levels are printed, because a damaged one may seem to have any
-/// number.
-struct ValueJson<'a>(ValueRef<'a>, usize);
-
-impl Serialize for ValueJson<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self(value, levels) = *self;
-        let Some(below) = levels.checked_sub(1) else {
-            return serializer.collect_map([("NULL", true)]);
-        };
-        let inner = |value| ValueJson(value, below);
-        let kind = value.kind().name();
-        let mut map = serializer.serialize_map(Some(1))?;
-        match value.view() {
-            View::S(text) => map.serialize_entry(kind, text),
-            View::N(number) => map.serialize_entry(kind, &Text(number)),
-            View::B(bytes) => map.serialize_entry(kind, &base64_text(bytes)),
-            View::SS(set) => map.serialize_entry(kind, &Sequence(set)),
-            View::NS(set) => map.serialize_entry(kind, &Sequence(set.map(Text))),
-            View::BS(set) => map.serialize_entry(kind, &Sequence(set.map(base64_text))),
-            View::Bool(value) => map.serialize_entry(kind, &value),
-            View::Null => map.serialize_entry(kind, &true),
-            View::L(list) => map.serialize_entry(kind, &Sequence(list.map(inner))),
-            View::M(members) => {
-                let members = members.map(|(name, value)| (name, inner(value)));
-                map.serialize_entry(kind, &Map(members))
-            }
-        }?;
-        map.end()
-    }
-}
-
-/// An array of what the iterator returns.
-struct Sequence<I>(I);
-
-impl<I: Iterator<Item: Serialize> + Clone> Serialize for Sequence<I> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq(self.0.clone())
-    }
-}
-
-/// An object of the names and values that the iterator returns.
-struct Map<I>(I);
-
-impl<K: Serialize, V: Serialize, I: Iterator<Item = (K, V)> + Clone> Serialize for Map<I> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_map(self.0.clone())
-    }
-}
-
-/// A string that is printed without building it first.
-struct Text<T>(T);
-
-impl<T: Display> Serialize for Text<T> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(&self.0)
-    }
-}
-
-fn base64_text(bytes: &[u8]) -> Text<Base64Display<'_, 'static, GeneralPurpose>> {
-    Text(Base64Display::new(bytes, &BASE64))
 }
 
 #[cfg(test)]

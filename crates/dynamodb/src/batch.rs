@@ -8,14 +8,13 @@ use items::{EncodedItem, KeySchema, Projection};
 use model::{Consistency, Key, TableName, Write, Written};
 use serde::Serialize;
 
-use crate::attribute::{self, ItemJson};
+use crate::body::{ItemJson, to_json, to_json_around};
 use crate::capacity::{ConsumedCapacity, Detail, Units};
 use crate::cost::{self, Collection, Cost, Wanted};
-use crate::error::to_json;
 use crate::expression::too_large;
 use crate::json::Json;
 use crate::write::{Change, WriteItem};
-use crate::{Error, echo, key, legacy, member, read, table_name, units};
+use crate::{Error, attribute, echo, key, legacy, member, read, table_name, units};
 
 const MAX_KEYS: usize = 100;
 const MAX_WRITES: usize = 25;
@@ -164,11 +163,12 @@ impl<'r> BatchGetItem<'r> {
                 unprocessed_keys.insert(table.name, table.repeat(unprocessed));
             }
         }
-        to_json(&Response {
+        let response = Response {
             responses,
             unprocessed_keys,
             consumed_capacity: self.capacity.report_all(units.into_iter(), Units::plain),
-        })
+        };
+        to_json_around(&response, response.responses.values().flatten())
     }
 }
 

@@ -11,7 +11,7 @@ use items::EncodedItem;
 use model::{Action, Key, Table, TableName, Write};
 use serde::Serialize;
 
-use crate::attribute::ItemJson;
+use crate::body::ItemJson;
 use crate::capacity::{ConsumedCapacity, Detail, Units};
 use crate::json::Json;
 use crate::{Error, member, units};

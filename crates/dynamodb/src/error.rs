@@ -6,7 +6,7 @@ use items::{EncodedItem, UpdateError};
 use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
 
-use crate::attribute::ItemJson;
+use crate::body::{ItemJson, to_json};
 use crate::throttling::{Limit, ThrottlingReason};
 
 /// An error response.
@@ -377,18 +377,6 @@ impl Serialize for CancellationReason {
         }
         map.end()
     }
-}
-
-/// A response's body.
-pub(crate) fn to_json(response: &impl Serialize) -> Vec<u8> {
-    to_json_around(response, 0)
-}
-
-/// The same for a response with items whose encodings have this many bytes. Its buffer rarely grows.
-pub(crate) fn to_json_around(response: &impl Serialize, item_bytes: usize) -> Vec<u8> {
-    let mut body = Vec::with_capacity(128 + item_bytes + item_bytes / 2);
-    // Writing to memory can't fail, and no response has a map with other names than strings.
-    serde_json::to_writer(&mut body, response).map_or(Vec::new(), |()| body)
 }
 
 #[cfg(test)]

@@ -3,14 +3,13 @@
 use items::{EncodedItem, KeySchema};
 use model::Key;
 
-use crate::attribute::{self, ItemJson};
 use crate::json::Json;
-use crate::{Error, key};
+use crate::{Error, attribute, key};
 
-/// Appends an item's attributes as a JSON object, on one line.
-pub fn write(item: EncodedItem, out: &mut Vec<u8>) {
-    // Can't fail: all names are strings, and a vector takes all bytes.
-    let _ = serde_json::to_writer(out, &ItemJson(item));
+/// Appends an encoded item's attributes as a JSON object, on one line.
+pub fn write(item: &[u8], out: &mut Vec<u8>) {
+    stint::give_way();
+    items::json::write(item, out);
 }
 
 /// Reads an item of a table with these key attributes. It does not check the item's size.

@@ -27,7 +27,7 @@
 //! | `operation`, `request` | finding the operation that a request names, and parsing it into one type |
 //! | `signature`, `access` | signatures, access keys and their rights |
 //! | `permission` | what a request needs of its caller's policies, and the verdict |
-//! | `json`, `attribute`, `item_file` | the JSON of requests, of values, and of items in files |
+//! | `json`, `attribute`, `body`, `item_file` | the JSON of requests, of values, of responses, and of items in files |
 //! | `member`, `constraints`, `echo`, `error` | checking a request's members, with DynamoDB's messages |
 //! | `expression`, `legacy` | compiling expressions, and the parameters that they have replaced |
 //! | `key`, `index` | comparing a request with its table's keys and indexes |
@@ -45,6 +45,7 @@ pub mod access;
 mod attribute;
 pub mod backup;
 pub mod batch;
+mod body;
 mod capacity;
 pub mod constant;
 mod constraints;

@@ -10,14 +10,13 @@ use model::{
 };
 use serde::Serialize;
 
-use crate::attribute::{self, ItemJson};
+use crate::body::{ItemJson, to_json_around};
 use crate::capacity::{ConsumedCapacity, Detail, Units};
 use crate::constraints::{Constraints, Member};
-use crate::error::to_json;
 use crate::expression::{KeyCondition, Substitutions};
 use crate::index::{self, Found};
 use crate::json::Json;
-use crate::{Error, key, legacy, member, table_name, units};
+use crate::{Error, attribute, key, legacy, member, table_name, units};
 
 /// A read of a page of items.
 #[derive(Debug, Clone)]
@@ -264,13 +263,14 @@ impl ReadPage {
             Some(found) => found.index.key_attributes(schema, key),
             None => schema.item(&key.partition, &key.sort),
         });
-        to_json(&Response {
+        let response = Response {
             items: (self.scan.select != Select::Count).then(|| items.collect()),
             count: page.count,
             scanned_count: page.scanned,
             last_evaluated_key: last_key.map(|key| ItemJson(key.unwrap_or_default())),
             consumed_capacity: self.consumed(table, page),
-        })
+        };
+        to_json_around(&response, response.items.iter().flatten())
     }
 
     /// The index that it reads.
@@ -308,7 +308,7 @@ impl ReadPage {
     }
 
     fn consumed<'a>(&'a self, table: &'a Table, page: &Page) -> Option<ConsumedCapacity<'a>> {
-        let usage = self.usage(table, page);
+        let usage = (self.capacity != Detail::None).then(|| self.usage(table, page))?;
         let of_table = Units::plain(usage.table_units);
         let mut capacity = self.capacity.report(&self.table, of_table)?;
         if let Some(Found { index, source, .. }) = self.found(table) {

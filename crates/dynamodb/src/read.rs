@@ -4,12 +4,11 @@ use items::{EncodedItem, KeySchema, Projection};
 use model::{Consistency, Key, TableName};
 use serde::Serialize;
 
-use crate::attribute::{self, ItemJson};
+use crate::body::{ItemJson, to_json_around};
 use crate::capacity::{ConsumedCapacity, Detail, Units};
-use crate::error::to_json_around;
 use crate::expression::Substitutions;
 use crate::json::Json;
-use crate::{Error, key, legacy, member, table_name, units};
+use crate::{Error, attribute, key, legacy, member, table_name, units};
 
 /// A read of one item.
 #[derive(Debug, Clone)]
@@ -75,13 +74,11 @@ impl GetItem {
         }
 
         let units = units::of_get(item, self.consistency);
-        let item = item.map(|item| self.project(item));
-        let bytes = item.as_ref().map_or(0, |item| item.0.as_bytes().len());
         let response = Response {
-            item,
+            item: item.map(|item| self.project(item)),
             consumed_capacity: self.capacity.report(&self.table, Units::plain(units)),
         };
-        to_json_around(&response, bytes)
+        to_json_around(&response, &response.item)
     }
 }
 

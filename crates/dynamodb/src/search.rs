@@ -1,17 +1,14 @@
 //! `SearchVectors`: the entries of a vector index that are nearest to a vector.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use items::program::Step;
-use items::{EncodedItem, Path, Projection, ValueRef};
+use items::{Encoded, EncodedItem, Number, Path, Projection, Value, ValueRef};
 use model::limits::{MAX_DIMENSIONS, MAX_ENCODED_ITEM_BYTES, MAX_MESSAGE_BYTES, MAX_SEARCH_HITS};
 use model::{Hit, Search, Table, TableId, TableName};
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 
-use crate::attribute::ItemJson;
+use crate::body::{ItemJson, to_json};
 use crate::capacity::Detail;
-use crate::error::to_json;
 use crate::expression::{SearchCondition, Substitutions};
 use crate::json::{Json, SEARCH_VECTOR};
 use crate::{Error, member, page, table_name};
@@ -140,12 +137,15 @@ impl SearchVectors {
                 Some(packed) => (others.apply(&entry), selected(packed, &of_vector)),
                 None => (entry, Vec::new()),
             };
-            let vector = (!numbers.is_empty()).then_some((name, List::L(numbers)));
+            let item = if numbers.is_empty() {
+                others
+            } else {
+                // Only the JSON is used, so the vector can come last whatever its name.
+                let vector = Encoded::from(&Value::L(numbers));
+                EncodedItem::of_values(others.iter().chain([(name, vector.as_value())]))
+            };
             SearchResult {
-                item: Item {
-                    others: ItemJson(others),
-                    vector: vector.into_iter().collect(),
-                },
+                item: ItemJson(item),
                 score: search.distance.score(hit.cost).into(),
             }
         });
@@ -183,7 +183,7 @@ fn packed(numbers: &[Json<'_>]) -> Result<Bytes, Error> {
 }
 
 /// The elements of a vector that these paths select.
-fn selected(packed: &[u8], paths: &[Path]) -> Vec<Element> {
+fn selected(packed: &[u8], paths: &[Path]) -> Vec<Value> {
     let mut wanted =
         vec![paths.iter().any(|it| it.steps.is_empty()); packed.len() / size_of::<f32>()];
     for path in paths {
@@ -194,15 +194,17 @@ fn selected(packed: &[u8], paths: &[Path]) -> Vec<Element> {
         }
     }
     let numbers = vectors::unpack(packed).zip(wanted);
+    // Each has the fewest digits that give the same f32 again.
     numbers
-        .filter_map(|(number, is_wanted)| is_wanted.then_some(Element::N(Digits(number))))
+        .filter(|(_, is_wanted)| *is_wanted)
+        .map(|(number, _)| Value::N(number.to_string().parse().unwrap_or(Number::ZERO)))
         .collect()
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Response<'a> {
-    search_results: Vec<SearchResult<'a>>,
+struct Response {
+    search_results: Vec<SearchResult>,
     #[serde(skip_serializing_if = "Option::is_none")]
     consumed_capacity: Option<Capacity>,
 }
@@ -215,39 +217,10 @@ struct Capacity {
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct SearchResult<'a> {
-    item: Item<'a>,
+struct SearchResult {
+    item: ItemJson,
     /// DynamoDB widens its `f32`, so 0.1 arrives as 0.10000000149011612.
     score: f64,
-}
-
-#[derive(Serialize)]
-struct Item<'a> {
-    #[serde(flatten)]
-    others: ItemJson,
-    /// At most one.
-    #[serde(flatten)]
-    vector: BTreeMap<&'a str, List>,
-}
-
-#[derive(Serialize)]
-enum List {
-    L(Vec<Element>),
-}
-
-#[derive(Serialize)]
-enum Element {
-    N(Digits),
-}
-
-/// Prints the fewest digits that give the same f32 again.
-struct Digits(f32);
-
-impl Serialize for Digits {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        // The addition turns a negative zero into zero.
-        serializer.collect_str(&(self.0 + 0.0))
-    }
 }
 
 #[cfg(test)]

@@ -6,10 +6,10 @@ use items::{EncodedItem, KeySchema, Program};
 use model::{Consistency, Features, Key, Rejected, TableName, Write, limits};
 use serde::Serialize;
 
-use crate::attribute::ItemJson;
+use crate::body::{ItemJson, to_json};
 use crate::capacity::{ConsumedCapacity, Detail, Units};
 use crate::cost::{self, Collection, Cost, Wanted};
-use crate::error::{CONDITION_FAILED, CONFLICT, CancellationReason, to_json};
+use crate::error::{CONDITION_FAILED, CONFLICT, CancellationReason};
 use crate::json::Json;
 use crate::read::GetItem;
 use crate::write::{Change, WriteItem};

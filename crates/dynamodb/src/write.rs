@@ -4,13 +4,12 @@ use items::{EncodedItem, KeySchema, Op, Path, Program, UpdateError};
 use model::{Action, Condition, Image, Returns, TableName, Update, Write, Written, limits};
 use serde::Serialize;
 
-use crate::attribute::{self, ItemJson};
+use crate::body::{ItemJson, to_json};
 use crate::capacity::{ConsumedCapacity, Units};
 use crate::cost::{Collection, Cost, Wanted};
-use crate::error::to_json;
 use crate::expression::Substitutions;
 use crate::json::Json;
-use crate::{Error, echo, key, legacy, member, table_name};
+use crate::{Error, attribute, echo, key, legacy, member, table_name};
 
 /// A write of one item. Nothing in it has been compared with the table yet.
 #[derive(Debug, Clone)]

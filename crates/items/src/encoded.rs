@@ -36,7 +36,7 @@ use layout::{read_bytes, read_header, read_text, write_bytes, write_value};
 /// The bytes for an item's size.
 pub(crate) const SIZE_BYTES: usize = 3;
 const NULL: &[u8] = &[(Kind::Null as u8) << 4];
-const TRUE: &[u8] = &[(Kind::Bool as u8) << 4 | 1];
+pub(crate) const TRUE: &[u8] = &[(Kind::Bool as u8) << 4 | 1];
 
 /// A value in its canonical encoding.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]

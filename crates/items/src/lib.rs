@@ -2,6 +2,7 @@
 //!
 //! * [`value`]: attribute values as a tree, and [`number`]s with 38 digits
 //! * [`encoded`]: the canonical encoding, which can be read and compared without decoding it
+//! * [`json`]: writes an encoded item as DynamoDB's JSON
 //! * [`key`]: key attributes as bytes that sort like their values
 //! * [`program`]: conditions, filters and updates. Replicas evaluate them when they apply a write.
 //! * [`projection`]: selects parts of an item
@@ -14,6 +15,7 @@
 #![warn(missing_docs)]
 
 pub mod encoded;
+pub mod json;
 pub mod key;
 pub mod limits;
 pub mod number;

@@ -315,20 +315,46 @@ impl<'de> Deserialize<'de> for Number {
     }
 }
 
+/// Appends the number with these valid bytes: in full, without an exponent.
+#[inline]
+pub(crate) fn write_digits(bytes: &[u8], out: &mut Vec<u8>) {
+    let (head, pairs) = match bytes {
+        [] | [0x80, 0] => return out.push(b'0'),
+        [head, pairs @ ..] => (*head, pairs),
+    };
+    let invert = if head < 0x80 { 0xFF } else { 0 };
+    if invert != 0 {
+        out.push(b'-');
+    }
+    let zeros = |out: &mut Vec<u8>, pairs: i64| out.resize(out.len() + 2 * pairs as usize, b'0');
+    // The number of pairs until the decimal point.
+    let mut whole = i64::from(head ^ invert) - UNITS + 1;
+    if whole <= 0 {
+        out.extend_from_slice(b"0.");
+        zeros(out, -whole);
+    }
+    for (position, byte) in pairs.iter().enumerate() {
+        let pair = (byte ^ invert) / 2;
+        let (tens, ones) = (b'0' + pair / 10, b'0' + pair % 10);
+        match (position, whole) {
+            (0, 1..) if pair < 10 => out.push(ones),
+            (1.., 0) => out.extend_from_slice(&[b'.', tens, ones]),
+            _ => out.extend_from_slice(&[tens, ones]),
+        }
+        whole -= 1;
+    }
+    if whole > 0 {
+        zeros(out, whole);
+    }
+    out.pop_if(|last| whole < 0 && *last == b'0');
+}
+
 /// In full, without an exponent.
 impl fmt::Display for Number {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let number = self.unpack();
-        if number.negative {
-            f.write_str("-")?;
-        }
-        let places = number.exponent.unsigned_abs() as usize;
-        if number.exponent >= 0 {
-            return write!(f, "{}{:0<places$}", number.digits, "");
-        }
-        let digits = format!("{:0>width$}", number.digits, width = places + 1);
-        let (whole, fraction) = digits.split_at(digits.len() - places);
-        write!(f, "{whole}.{fraction}")
+        let mut digits = Vec::with_capacity(2 * MAX_BYTES);
+        write_digits(self.as_bytes(), &mut digits);
+        f.write_str(&String::from_utf8_lossy(&digits))
     }
 }
 

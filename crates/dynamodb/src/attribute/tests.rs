@@ -1,6 +1,6 @@
 use super::*;
 use crate::Exception;
-use crate::error::to_json;
+use crate::body::{ItemJson, to_json};
 
 fn value(text: &str) -> Result<Value, Error> {
     let request = format!(r#"{{"values":[{text}]}}"#);

@@ -3,8 +3,6 @@ use items::{Encoded, EncodedItem, Kind};
 use proptest::prelude::*;
 
 use super::*;
-use crate::attribute::ItemJson;
-use crate::error::to_json;
 
 mod key_condition;
 mod update;

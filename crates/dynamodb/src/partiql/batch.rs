@@ -8,10 +8,9 @@ use super::condition::Condition;
 use super::execute::returned;
 use super::item::Lookup;
 use super::statement::{Members, Statement};
-use crate::attribute::ItemJson;
+use crate::body::{ItemJson, to_json};
 use crate::capacity::{ConsumedCapacity, Units};
 use crate::cost::{Cost, Wanted};
-use crate::error::to_json;
 use crate::json::Json;
 use crate::{Error, Exception, batch, index, key, units};
 

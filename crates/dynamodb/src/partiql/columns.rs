@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use items::{EncodedItem, Path, Step, ValueRef, View};
 
 use crate::Error;
-use crate::attribute::ItemJson;
+use crate::body::ItemJson;
 
 /// The selected paths, by their names in the result. Empty for `*`.
 #[derive(Debug, Clone, Default)]

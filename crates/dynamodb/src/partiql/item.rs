@@ -7,7 +7,7 @@ use model::{Image, Key};
 use super::columns::Columns;
 use super::condition::{self, Condition};
 use super::statement::{Form, Statement};
-use crate::attribute::ItemJson;
+use crate::body::ItemJson;
 use crate::cost::Wanted;
 use crate::write::{Change, WriteItem};
 use crate::{Error, key};

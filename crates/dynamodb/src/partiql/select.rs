@@ -14,7 +14,7 @@ use super::item::holds;
 use super::next_token::{self, Position};
 use super::ranges::{Keys, point};
 use super::statement::{Order, Statement};
-use crate::attribute::ItemJson;
+use crate::body::ItemJson;
 use crate::capacity::{ConsumedCapacity, Detail, Units};
 use crate::page::{self, Plan, Usage};
 use crate::{Error, index, key, units};

@@ -11,7 +11,7 @@ use super::parser::MAX_NESTING;
 use super::statement::MAX_LENGTH;
 use super::*;
 use crate::Error;
-use crate::attribute::ItemJson;
+use crate::body::ItemJson;
 use crate::json::Json;
 use crate::key::tests::{hash_range, item};
 
@@ -60,7 +60,10 @@ fn run(request: &Value) -> Result<(String, Value), Error> {
             }
             _ => None,
         };
-        return Ok((String::new(), json!(new.map(ItemJson))));
+        return Ok((
+            String::new(),
+            serde_json::from_slice(&crate::body::to_json(&new.map(ItemJson))).unwrap(),
+        ));
     };
     let mut reads = Vec::new();
     while let Some(read) = selection.next_read() {

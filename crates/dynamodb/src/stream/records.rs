@@ -10,8 +10,7 @@ use super::{
     Mark, Proof, StreamName, TimeSearch, number_after, sequence_number, shard_member, shard_number,
     view,
 };
-use crate::attribute::ItemJson;
-use crate::error::to_json;
+use crate::body::{ItemJson, to_json};
 use crate::json::Json;
 use crate::{Error, Exception, backup, member};
 

@@ -106,7 +106,7 @@ impl Session {
             |it: &u8| char::from(b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"[usize::from(it % 32)]);
         let letters: String = rest[1..].iter().map(letter).collect();
         let id = format!("ASIA{letters}{HAS_TIME}");
-        let mut sealed = crate::error::to_json(&(&id, self));
+        let mut sealed = crate::body::to_json(&(&id, self));
         if sealed.len() > MAX_SESSION_BYTES {
             let message = format!(
                 "The session's tags and claims need more than {MAX_SESSION_BYTES} bytes. Use fewer \

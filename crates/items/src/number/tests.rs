@@ -96,6 +96,18 @@ fn sizes_are_those_of_dynamodb() {
 
 proptest! {
     #[test]
+    fn the_text_is_what_fmt_makes_of_digits_and_exponent(number in any_number()) {
+        let Decimal { negative, digits, exponent } = number.unpack();
+        let places = exponent.unsigned_abs() as usize;
+        let mut text = format!("{digits}{:0<places$}", "");
+        if exponent < 0 {
+            text = format!("{digits:0>width$}", width = places + 1);
+            text.insert(text.len() - places, '.');
+        }
+        prop_assert_eq!(number.to_string(), "-".repeat(negative.into()) + &text);
+    }
+
+    #[test]
     fn sizes_follow_the_digits(number in any_number()) {
         let text = number.to_string();
         let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));

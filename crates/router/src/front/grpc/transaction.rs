@@ -60,7 +60,7 @@ fn shard(group: &Group, answer: Event, participants: &[Participant]) -> Transact
     let key = |position: &usize| {
         let (key, mut text) = (&participants.get(*position)?.key, Vec::new());
         let item = table?.settings.schema.item(&key.partition, &key.sort)?;
-        ::dynamodb::item_file::write(item, &mut text);
+        ::dynamodb::item_file::write(item.as_bytes(), &mut text);
         String::from_utf8(text).ok()
     };
     let state = match answer {

@@ -9,7 +9,6 @@ use std::io;
 use ::dynamodb::item_file;
 use ::dynamodb::time::utc;
 use bytes::Bytes;
-use items::EncodedItem;
 use model::job::{Export, Job};
 use model::{Features, LoadFrom, Table, TableId, TableSettings, TableState};
 use tokio::time::{Instant, sleep};
@@ -215,12 +214,11 @@ impl Packer {
     fn add(&mut self, items: &[Bytes], is_last: bool) -> io::Result<Vec<(DataFile, Vec<u8>)>> {
         let (mut full, mut json) = (Vec::new(), Vec::new());
         for item in items {
-            environment::give_way();
             if self.open.bytes() >= self.part_bytes {
                 full.push(self.end_file()?);
             }
             json.clear();
-            item_file::write(EncodedItem::from_bytes(item.clone()), &mut json);
+            item_file::write(item, &mut json);
             self.open.add(&json)?;
         }
         if is_last {
