@@ -92,22 +92,22 @@ pub(crate) fn check_lengths(partition: &[u8], sort: &[u8]) -> Result<(), Error> 
 /// Strings and binary values can be empty in other attributes, but not in keys.
 pub(crate) fn refuse_empty(item: &EncodedItem, schema: &KeySchema) -> Result<(), Error> {
     for KeyAttribute { name, .. } in schema.attributes() {
-        let value = item.get(name);
-        if value
-            .and_then(ValueRef::key_bytes)
-            .is_some_and(<[u8]>::is_empty)
+        if let Some(value) = item.get(name)
+            && value.key_bytes().is_some_and(<[u8]>::is_empty)
         {
-            let kind = match value.map(ValueRef::kind) {
-                Some(Kind::B) => "binary",
-                _ => "string",
-            };
-            return Err(Error::validation(format!(
-                "One or more parameter values are not valid. The AttributeValue for a key \
-                 attribute cannot contain an empty {kind} value. Key: {name}"
-            )));
+            return Err(empty(name, value.kind()));
         }
     }
     Ok(())
+}
+
+/// The error for an empty value of a key attribute.
+pub(crate) fn empty(name: &str, kind: Kind) -> Error {
+    let kind = if kind == Kind::B { "binary" } else { "string" };
+    Error::validation(format!(
+        "One or more parameter values are not valid. The AttributeValue for a key attribute \
+         cannot contain an empty {kind} value. Key: {name}"
+    ))
 }
 
 /// Fails with this message if two of the keys are the same.

@@ -5,9 +5,9 @@ use std::mem;
 use std::ops::Bound;
 
 use bytes::Bytes;
+use items::Value;
 use items::key::{KeyAttribute, KeySchema};
 use items::program::{Op, Program};
-use items::{Attributes, EncodedItem, Value};
 use model::{Index, Partition, limits};
 
 use crate::{Error, key};
@@ -108,7 +108,9 @@ impl KeyCondition {
     /// `used` tests are for the partition key.
     fn sort_keys(&self, used: usize, sort: &[KeyAttribute]) -> Result<(Vec<Bytes>, Range), Error> {
         let count = self.0.len() - used;
-        let last = sort.iter().rposition(|key| self.test(key).is_ok());
+        let last = sort
+            .iter()
+            .rposition(|key| self.0.iter().any(|it| it.attribute == key.name));
         let tested = sort.get(..last.map_or(0, |last| last + 1).max(count));
         let Some((last, first)) = tested.ok_or_else(unsupported)?.split_last() else {
             return Ok((Vec::new(), (Bound::Unbounded, Bound::Unbounded)));
@@ -185,9 +187,8 @@ impl KeyTest {
 
     /// The keys for which the test holds.
     pub(crate) fn range(&self, key: &KeyAttribute) -> Result<Range, Error> {
-        let bytes = self.values.iter().map(|value| key_bytes(key, value));
-        let mut bytes = bytes.collect::<Result<Vec<_>, _>>()?.into_iter();
-        let first = bytes.next().ok_or_else(unsupported)?;
+        let mut bytes = self.values.iter().map(|value| key_bytes(key, value));
+        let first = bytes.next().ok_or_else(unsupported)??;
         Ok(match self.op {
             Op::Equal => (Bound::Included(first.clone()), Bound::Included(first)),
             Op::Less => (Bound::Unbounded, Bound::Excluded(first)),
@@ -195,7 +196,7 @@ impl KeyTest {
             Op::Greater => (Bound::Excluded(first), Bound::Unbounded),
             Op::GreaterOrEqual => (Bound::Included(first), Bound::Unbounded),
             Op::Between => {
-                let last = bytes.next().ok_or_else(unsupported)?;
+                let last = bytes.next().ok_or_else(unsupported)??;
                 (Bound::Included(first), Bound::Included(last))
             }
             Op::BeginsWith => {
@@ -213,12 +214,17 @@ pub(super) fn key_bytes(attribute: &KeyAttribute, value: &Value) -> Result<Bytes
         let message = "Condition parameter type does not match schema type";
         return Err(Error::invalid_value(message));
     }
-    let item = Attributes::from([(attribute.name.clone(), value.clone())]);
-    let schema = KeySchema {
-        partition: attribute.clone(),
-        sort: None,
+    let bytes = match value {
+        Value::S(text) => text.as_bytes(),
+        Value::N(number) => number.as_bytes(),
+        Value::B(bytes) => bytes,
+        _ => return Err(unsupported()),
     };
-    Ok(key::named(&EncodedItem::encode(&item), &schema)?.partition)
+    if bytes.is_empty() {
+        return Err(key::empty(&attribute.name, attribute.kind));
+    }
+    key::check_lengths(bytes, &[])?;
+    Ok(Bytes::copy_from_slice(bytes))
 }
 
 /// The end of the keys that begin with this prefix: the prefix without the 0xFF at its end, with

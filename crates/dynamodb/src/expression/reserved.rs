@@ -2,8 +2,9 @@
 
 /// Whether DynamoDB reserves the word, in any letter case.
 pub(super) fn is_reserved(word: &str) -> bool {
+    let upper = word.bytes().map(|it| it.to_ascii_uppercase());
     WORDS
-        .binary_search(&word.to_ascii_uppercase().as_str())
+        .binary_search_by(|it| it.bytes().cmp(upper.clone()))
         .is_ok()
 }
 
