@@ -13,7 +13,6 @@ use super::Database;
 use super::account::{Pass, Subject, Used};
 use super::call::Call;
 use super::gate::{OpenTable, TableRef};
-use super::route::Place;
 use crate::core::admin::shards::{gone, progress_in};
 use crate::core::data_nodes::unexpected_response;
 use crate::core::directory::Routes;
@@ -38,7 +37,7 @@ impl Database {
         consistency: Consistency,
     ) -> Result<Page, Error> {
         let attempt = |pass| {
-            self.scan_page(Scanned::Table(table), scan.clone(), consistency, pass)
+            self.scan_page(Scanned::Table(table), scan, consistency, pass)
                 .map_ok(with_use)
         };
         let subject = Subject::Page(table.name(), None, scan, consistency);
@@ -55,7 +54,7 @@ impl Database {
         consistency: Consistency,
     ) -> Result<Page, Error> {
         let attempt = |pass| {
-            self.index_page(owner, table, source, scan.clone(), consistency, pass)
+            self.index_page(owner, table, source, scan, consistency, pass)
                 .map_ok(with_use)
         };
         let subject = Subject::Page(owner.value.name.as_str(), Some(table), scan, consistency);
@@ -67,7 +66,7 @@ impl Database {
         owner: &OpenTable,
         table: TableId,
         source: IndexSource,
-        scan: Scan,
+        scan: &Scan,
         consistency: Consistency,
         pass: Pass,
     ) -> Result<Page, Error> {
@@ -77,7 +76,10 @@ impl Database {
                 let entries = self.directory.routes(entry);
                 let index = Scanned::Index(&entries, source);
                 let is_global = table != owner.value.id;
-                if is_global && let Some(page) = self.fresh_page(owner, index, &scan, pass).await {
+                if is_global
+                    && self.waits_for_indexes(owner)
+                    && let Some(page) = Box::pin(self.fresh_page(owner, index, scan, pass)).await
+                {
                     Ok(page)
                 } else {
                     self.scan_page(index, scan, consistency, pass).await
@@ -99,12 +101,9 @@ impl Database {
         let Scanned::Index(entries, _) = index else {
             return None;
         };
-        if !self.waits_for_indexes(owner) {
-            return None;
-        }
         let owner = &self.routes(owner);
         let progress = |hash, at| self.progress_at(owner, hash, pass.until(at));
-        let read = |at| self.scan_as(index, scan.clone(), Consistency::Strong, pass.until(at));
+        let read = |at| self.scan_as(index, scan, Consistency::Strong, pass.until(at));
         fresh_index::read(
             owner,
             entries.id,
@@ -138,7 +137,7 @@ impl Database {
     async fn scan_page(
         &self,
         table: Scanned<'_>,
-        scan: Scan,
+        scan: &Scan,
         consistency: Consistency,
         pass: Pass,
     ) -> Result<Page, Error> {
@@ -154,7 +153,6 @@ impl Database {
                 Scanned::Index(table, _) => table.id,
             };
             if self.own_writes.touch(id, scan.partition.as_ref()) {
-                let scan = scan.clone();
                 let scan = self.scan_as(table, scan, Consistency::Strong, pass.for_own_writes());
                 if let Ok(page) = scan.await {
                     return Ok(page);
@@ -167,21 +165,27 @@ impl Database {
     async fn scan_as(
         &self,
         table: Scanned<'_>,
-        mut scan: Scan,
+        scan: &Scan,
         consistency: Consistency,
         pass: Pass,
     ) -> Result<Page, Error> {
-        let last = scan.hashes.last;
+        let (last, mut scan) = (scan.hashes.last, Box::new(scan.clone()));
         if let Some(after) = &scan.after {
             scan.hashes.first = scan.hashes.first.max(after.hash().0);
+        }
+        if scan.partition.is_some() {
+            let hash = KeyHash(scan.hashes.first);
+            return Ok(self
+                .scan_shard(table, hash, scan, consistency, pass)
+                .await?
+                .0);
         }
         let mut page = Page::default();
         loop {
             let hash = KeyHash(scan.hashes.first);
-            let answer = self.scan_shard(table, hash, Box::new(scan.clone()), consistency, pass);
+            let answer = self.scan_shard(table, hash, scan.clone(), consistency, pass);
             let (found, shard) = match answer.await {
-                Ok((Response::Page(found), place)) => (found, place.hashes),
-                Ok(_) => return Err(unexpected_response("scan")),
+                Ok(found) => found,
                 Err(error) if page.items.is_empty() => return Err(error),
                 Err(_) => {
                     page.last_key = page.items.last().map(|(key, _)| key.clone());
@@ -195,8 +199,7 @@ impl Database {
             page.scanned += found.scanned;
             page.bytes += found.bytes;
             page.last_key = found.last_key;
-            let is_last = scan.partition.is_some() || shard.last >= last;
-            if page.last_key.is_some() || is_last || mutant!(ScanSkipsShards) {
+            if page.last_key.is_some() || shard.last >= last || mutant!(ScanSkipsShards) {
                 return Ok(page);
             }
             scan.hashes.first = shard.last + 1;
@@ -211,8 +214,8 @@ impl Database {
         scan: Box<Scan>,
         consistency: Consistency,
         pass: Pass,
-    ) -> Result<(Response, Place), Error> {
-        match table {
+    ) -> Result<(Page, HashRange), Error> {
+        let answer = match table {
             Scanned::Table(table) => {
                 let read = Operation::Read(Read::Scan { scan, consistency });
                 self.operate(table, hash, read, pass).await
@@ -225,6 +228,10 @@ impl Database {
                 });
                 self.operate_in(table, hash, read, pass).await
             }
+        };
+        match answer? {
+            (Response::Page(page), place) => Ok((page, place.hashes)),
+            _ => Err(unexpected_response("scan")),
         }
     }
 }
