@@ -445,6 +445,7 @@ impl Applier {
                         }
                         None => Err(not_hosted()),
                     },
+                    _ if let Some(page) = reader.small_page(&read) => Ok(Response::Page(page)),
                     read => {
                         let (items, board) = (reader.items_later(), self.readers.board().clone());
                         let page = move || {

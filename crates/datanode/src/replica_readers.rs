@@ -1,8 +1,8 @@
 //! Read handles for this node's replicas. Eventually consistent reads use them to bypass the
 //! worker.
 //!
-//! The thread that has the request answers it at once if the item is in memory. That thread also
-//! carries heartbeats, so it must not wait for the disk.
+//! The thread that has the request answers it at once if the item or a small page is in memory. That
+//! thread also carries heartbeats, so it must not wait for the disk.
 
 mod moved;
 
@@ -261,6 +261,29 @@ impl ReplicaReaders {
         })
     }
 
+    /// The replica that answers an eventual query without its worker. `None` in all unusual states.
+    pub(crate) fn for_query(
+        &self,
+        shard: ShardId,
+        read: &Read,
+        now_millis: u64,
+    ) -> Option<ReadHandle> {
+        read.as_query()?;
+        let replicas = self.shared.replicas.read();
+        let Replica::Serving(reader, age) = replicas.get(&shard)? else {
+            return None;
+        };
+        let ages_hold = now_millis < self.shared.ages_until.load(Ordering::Relaxed);
+        let is_recent_enough = match read.consistency() {
+            Consistency::Strong => mutant!(ConsistentQuerySkipsWorker),
+            Consistency::Eventual => {
+                *age == DataAge::Current && ages_hold || mutant!(OldReplicaAnswersQuery)
+            }
+            Consistency::Any => true,
+        };
+        (is_recent_enough && !reader.sealed() && reader.retired().is_none()).then(|| reader.clone())
+    }
+
     /// Makes a read of a global index consistent if this replica may lack a part of the backfill.
     /// The controller configures an index table only after its backfill, so that is the proof.
     /// Returns whether the read needs the leader for that reason.
@@ -275,7 +298,7 @@ impl ReplicaReaders {
             } => consistency,
             _ => return false,
         };
-        let has_backfill = self.get(shard).is_some_and(|it| it.configured().is_some());
+        let has_backfill = self.get(shard).is_some_and(|it| it.is_configured());
         let needs_leader = !has_backfill && !mutant!(BackfillNotRequired);
         if needs_leader {
             *consistency = Consistency::Strong;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Timestamp, TransactionId};
+use crate::{Action, Timestamp, TransactionId, VersionedValue};
 
 /// A shard's sequence number of changes. Each applied command that changes something gets the next
 /// one.
@@ -85,6 +85,18 @@ impl Item {
 
     /// The inverse of [`Item::encode`].
     pub fn decode(bytes: &[u8]) -> Result<Self, ItemDecodeError> {
+        Self::fields(bytes)
+    }
+
+    /// What a read sees of a stored item. The value is a slice of `stored`.
+    pub fn visible(stored: &Bytes) -> Result<Option<VersionedValue>, ItemDecodeError> {
+        let (value, Timestamp(_), Lsn(version), _): (Option<&[u8]>, _, _, Option<Intent>) =
+            Self::fields(stored)?;
+        let value = value.map(|it| stored.slice_ref(it));
+        Ok(value.map(|value| VersionedValue { value, version }))
+    }
+
+    fn fields<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, ItemDecodeError> {
         match bytes.split_first() {
             None => Err(ItemDecodeError::Empty),
             Some((&FORMAT, rest)) => match postcard::take_from_bytes(rest) {
@@ -126,6 +138,8 @@ mod tests {
             intent in proptest::option::of(intent()),
         ) {
             let item = Item { value, timestamp: Timestamp(timestamp), lsn: Lsn(lsn), intent };
+            let visible = item.value.clone().map(|value| VersionedValue { value, version: lsn });
+            prop_assert_eq!(Item::visible(&item.encode()), Ok(visible));
             prop_assert_eq!(Item::decode(&item.encode()), Ok(item));
         }
 

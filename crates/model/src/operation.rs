@@ -584,6 +584,16 @@ impl Read {
         matches!(self, Self::ChangeLog { .. } | Self::Prepared)
     }
 
+    /// What it reads, if that is a page of one partition key.
+    pub fn as_query(&self) -> Option<(IndexSource, &Scan)> {
+        let (source, scan) = match self {
+            Self::Scan { scan, .. } => (IndexSource::Items, scan),
+            Self::IndexScan { source, scan, .. } => (*source, scan),
+            _ => return None,
+        };
+        scan.partition.is_some().then_some((source, scan))
+    }
+
     /// Makes an eventually consistent read accept old data.
     pub fn accept_old_data(&mut self) {
         if let Self::Get { consistency, .. }

@@ -244,7 +244,7 @@ pub(super) fn reading_ahead<T>(
 ) -> impl Iterator<Item = T> {
     let mut ready = VecDeque::new();
     std::iter::from_fn(move || {
-        if ready.is_empty() && store.has_slow_reads() {
+        if ready.is_empty() && chunk > 0 && store.has_slow_reads() {
             ready.extend(elements.by_ref().take(chunk));
             read_ahead(store, ready.iter().filter_map(&key));
         }

@@ -24,6 +24,7 @@
 //!   reload.
 
 mod items;
+mod page;
 mod trial;
 
 use std::collections::BTreeMap;
@@ -41,8 +42,8 @@ use storage::meta::{PreparedRecord, ShardMeta};
 use storage::snapshot::current_generation;
 use storage::state::StateStore;
 
-use self::items::decode;
 pub use self::items::{Expiring, IndexSum, Items};
+use self::items::{decode, visible};
 use super::configured::Configured;
 pub use super::error::ReadError;
 use super::error::damaged;
@@ -129,6 +130,11 @@ impl ReadHandle {
         self.shared.configured.lock().clone()
     }
 
+    /// Whether [`Self::configured`] has a value, without copying it.
+    pub fn is_configured(&self) -> bool {
+        self.shared.configured.lock().is_some()
+    }
+
     /// Returns the value and version of a key, or `None` if the key is absent. Ignores values of
     /// transactions that are only prepared. May read from disk.
     pub fn get(&self, key: &Key) -> Result<Option<VersionedValue>, ReadError> {
@@ -204,9 +210,7 @@ impl ReadHandle {
     }
 
     fn value(&self, stored: &Bytes) -> Result<Option<VersionedValue>, ReadError> {
-        let item = decode(self.shared.shard, stored)?;
-        let version = item.lsn.0;
-        Ok(item.value.map(|value| VersionedValue { value, version }))
+        Ok(visible(self.shared.shard, stored)?)
     }
 
     /// Reads the stored value of a key in the current generation.

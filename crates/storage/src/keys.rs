@@ -354,6 +354,12 @@ pub fn item(shard: ShardId, generation: u32, key: &model::Key) -> Bytes {
     with_item_key(bytes, key).into()
 }
 
+/// The inverse of [`item`], for a key from a range of items. Its parts are slices of `encoded`.
+pub fn item_key(encoded: &Bytes) -> Result<model::Key, KeyDecodeError> {
+    let (bytes, at) = (item_part(encoded), GENERATION_LEN + 1);
+    Reader { bytes, at }.item_key_with(|part| encoded.slice_ref(part))
+}
+
 fn with_item_key(mut bytes: Vec<u8>, key: &model::Key) -> Vec<u8> {
     bytes.extend_from_slice(&key.hash().0.to_be_bytes());
     bytes.extend_from_slice(&(key.partition.len() as u16).to_be_bytes());
@@ -464,11 +470,18 @@ impl<'a> Reader<'a> {
     }
 
     /// The inverse of [`with_item_key`]. Takes all remaining bytes.
-    fn item_key(mut self) -> Result<model::Key, KeyDecodeError> {
+    fn item_key(self) -> Result<model::Key, KeyDecodeError> {
+        self.item_key_with(Bytes::copy_from_slice)
+    }
+
+    fn item_key_with(
+        mut self,
+        keep: impl Fn(&[u8]) -> Bytes,
+    ) -> Result<model::Key, KeyDecodeError> {
         let hash = KeyHash(u64::from_be_bytes(self.array()?));
         let len = u16::from_be_bytes(self.array()?);
-        let partition = Bytes::copy_from_slice(self.take(usize::from(len))?);
-        let sort = Bytes::copy_from_slice(self.bytes);
+        let partition = keep(self.take(usize::from(len))?);
+        let sort = keep(self.bytes);
         let key = model::Key { partition, sort };
         if key.hash() != hash {
             return Err(KeyDecodeError::WrongHash);

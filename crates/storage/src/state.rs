@@ -121,6 +121,12 @@ pub trait StateStore: Send + Sync + 'static {
     /// Cheap, and never waits. It contains each batch completely or not at all.
     fn view(&self) -> Arc<dyn StateView>;
 
+    /// A view for a thread that must not wait. A read fails if it needs the disk, or passes many
+    /// deleted keys or old values. The caller then repeats it with a plain [view](StateStore::view).
+    fn cached_view(&self) -> Option<Arc<dyn StateView>> {
+        None
+    }
+
     /// Removes all keys of these ranges, also unreadable ones, and then applies a batch. Together
     /// they are one [write](StateStore::write). Other callers must not write to the ranges meanwhile.
     ///

@@ -1,7 +1,7 @@
 //! `Operate`: carries operations of many callers over one stream.
 //!
-//! Eventual reads are answered here. All other operations go to their shard's worker, and the
-//! answers are queued for the stream. Whenever the transport can send, it takes all queued answers,
+//! Eventual gets and queries are answered here. All other operations go to their shard's worker.
+//! The answers are queued for the stream. Whenever the transport can send, it takes all queued answers,
 //! so batches form without a timer.
 //!
 //! If a caller does not fetch its answers, the node accepts no more of its operations until it
@@ -28,7 +28,7 @@ use api::{Error, convert};
 use environment::{Clock, Demand, Offload, Scheduler};
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt};
-use model::{Consistency, Key, NodeId, Operation, Read, ShardId, limits};
+use model::{Consistency, Key, NodeId, Operation, Read, Response, ShardId, limits};
 use raft::Index;
 use rpc::local::{Answers, Operations};
 use shard::ReadHandle;
@@ -334,6 +334,33 @@ impl Intake {
         }
     }
 
+    /// Answers a small page at once. Any other gets a thread, because its size is unknown.
+    fn query(
+        &self,
+        correlation: u64,
+        reader: ReadHandle,
+        read: &Read,
+        bytes: usize,
+    ) -> Result<(), Error> {
+        if let Some(page) = reader.small_page(read) {
+            self.sink
+                .answer(correlation, None, Ok(Response::Page(page)));
+            return Ok(());
+        }
+        let permit = self.admission.admit(bytes + read.page_bytes())?;
+        let reply = Reply::new(self.sink.clone(), correlation, false, Some(permit));
+        let (read, board) = (read.clone(), Arc::clone(self.readers.board()));
+        self.sink.run(Box::new(move || {
+            if reply.is_cancelled() {
+                return reply.fail(None, crate::worker::cancelled());
+            }
+            let page = replica_readers::page(reader.items(), &read);
+            board.damage.note_read(reader.shard(), &page);
+            reply.answer(None, page);
+        }));
+        Ok(())
+    }
+
     /// Answers an eventual read from memory at once. Adds any other operation to `admitted` if the
     /// limits allow it.
     fn admit(
@@ -362,6 +389,9 @@ impl Intake {
         let mut shortcut = None;
         if let Operation::Read(read) = &mut decoded {
             let needs_leader = self.readers.require_backfill(shard, read);
+            if let Some(reader) = self.readers.for_query(shard, read, now) {
+                return self.query(correlation, reader, read, bytes);
+            }
             shortcut = operation.shortcut.and_then(|offered| match offered {
                 Offered::AtLeast(index) => {
                     (!needs_leader).then_some(Shortcut::AtLeast(Index(index)))
@@ -471,7 +501,7 @@ fn result_bytes(result: &OperationResult) -> usize {
 #[cfg(test)]
 mod tests {
     use futures::FutureExt;
-    use model::{Response, VersionedValue};
+    use model::VersionedValue;
     use shard::testing::ColdStore;
     use storage::state::StateStore;
 

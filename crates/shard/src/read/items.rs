@@ -6,22 +6,18 @@ use bytes::Bytes;
 use items::{EncodedItem, Projection};
 use model::features::expires_at;
 use model::{
-    Cause, Change, ChangePage, CommitId, HashRange, Index, IndexSource, Item, KeptCommit, Key,
-    Page, Response, Scan, Select, ShardId, TableId, VersionedValue, limits,
+    Cause, Change, ChangePage, CommitId, HashRange, Index, Item, KeptCommit, Key, Response,
+    ShardId, TableId, VersionedValue, limits,
 };
 use storage::keys::{self, Derived, KeyRange, Ordered};
 use storage::meta::ContentHash;
 use storage::state::{self, StateStore, StateView, StoreError};
 
-use crate::ahead::{CHUNK, reading_ahead};
 use crate::configured::{self, Configured};
 use crate::error::{ReadError, damaged};
 use crate::split::Lineage;
 use crate::upkeep::entry_hash;
 
-/// The most entries on a page of a local index. Each needs its own read of the item, so a megabyte
-/// of small items could take longer than routers wait.
-const MAX_LOCAL_ENTRIES: u32 = 1000;
 /// The most kept commits on a page. Each has up to 2 KB.
 const MAX_COMMITS: usize = 500;
 
@@ -97,75 +93,6 @@ impl Items {
         let stored = self.view.get(&at)?;
         let decode = |bytes| configured::decode(self.shard, &bytes);
         Ok(stored.map_or(Ok(Vec::new()), decode)?)
-    }
-
-    /// Reads a page. Items that only a prepared transaction has written don't exist yet and don't
-    /// count towards the limit.
-    pub fn page(&self, scan: &Scan) -> Result<Page, ReadError> {
-        let entries = self.scan(&Ordered::items(self.shard, self.generation), scan);
-        page(scan, entries.map(|entry| item(self.shard, entry?)))
-    }
-
-    /// Reads a page of an index.
-    pub fn index_page(&self, source: IndexSource, scan: &Scan) -> Result<Page, ReadError> {
-        let IndexSource::Local {
-            number,
-            whole_items,
-        } = source
-        else {
-            return self.page(scan);
-        };
-        let (shard, generation) = (self.shard, self.generation);
-        let schema = self.configured()?.ok_or(ReadError::NoIndex)?.schema;
-        let index = schema.features.local.get(usize::from(number));
-        let index = index.ok_or(ReadError::NoIndex)?;
-        let projection = index.projection(&schema.keys).filter(|_| !whole_items);
-        let entries = self.scan(&Ordered::local_entries(shard, generation, number), scan);
-        let entries = entries.map(|entry| {
-            let Ok(keys::Key::Derived {
-                record: Derived::LocalEntry(_, entry),
-                ..
-            }) = keys::Key::decode(&entry?.0)
-            else {
-                return Err(out_of_place(shard));
-            };
-            let key = index.item_key(&entry).ok_or_else(|| out_of_place(shard))?;
-            Ok((entry, keys::item(shard, generation, &key)))
-        });
-        let chunk = CHUNK.min(scan.limit as usize);
-        let entries = reading_ahead(&*self.store, chunk, entries, |found| {
-            found.as_ref().ok().map(|(_, at)| at.clone())
-        });
-        let items = entries.map(|found| {
-            let (entry, at) = found?;
-            let stored = self.view.get(&at)?;
-            let stored = stored.ok_or_else(|| damaged(shard, &"an index entry has no item"))?;
-            let mut item = decode(shard, &stored)?;
-            item.value = item.value.map(|value| {
-                project(projection.as_ref(), EncodedItem::from_bytes(value)).into_bytes()
-            });
-            Ok((entry, item))
-        });
-        let mut scan = scan.clone();
-        scan.limit = scan.limit.min(MAX_LOCAL_ENTRIES);
-        page(&scan, items)
-    }
-
-    fn scan(&self, keys: &Ordered, scan: &Scan) -> state::Scan {
-        let mut range = match &scan.partition {
-            Some(partition) => keys.partition(partition),
-            None => keys.hashes(scan.hashes),
-        };
-        match &scan.after {
-            Some(after) if scan.backward => range.end = range.end.min(keys.at(after)),
-            Some(after) => range = after_key(range, keys, after),
-            None => {}
-        }
-        if scan.backward && !mutant!(BackwardIgnored) {
-            self.view.scan_back(&range)
-        } else {
-            self.view.scan(&range)
-        }
     }
 
     /// The changes after a position, with their positions: at most `limit`, and about a page in
@@ -339,65 +266,13 @@ impl IndexSum {
     }
 }
 
-fn page(
-    scan: &Scan,
-    items: impl Iterator<Item = Result<(Key, Item), StoreError>>,
-) -> Result<Page, ReadError> {
-    let mut page = Page::default();
-    let mut work = 0;
-    for entry in items {
-        let (key, item) = entry?;
-        let value = match item.value {
-            Some(value) => EncodedItem::from_bytes(value),
-            None if mutant!(PlaceholderInPage) => {
-                EncodedItem::of_binary(&[("key", &key.partition), ("value", b"")])
-            }
-            None => continue,
-        };
-        page.scanned += 1;
-        page.bytes += value.size() as u32;
-        let filter = scan.filter.as_ref();
-        let selected = filter.map_or(Ok(true), |filter| filter.holds(&value, &mut work));
-        if selected.map_err(ReadError::Filter)? {
-            page.count += 1;
-            let value = match &scan.select {
-                Select::All => Some(value),
-                Select::Parts(parts) => {
-                    work += parts.work();
-                    Some(parts.apply(&value))
-                }
-                Select::Keys => Some(EncodedItem::default()),
-                Select::Count => None,
-            };
-            let version = item.lsn.0;
-            page.items.extend(value.map(|value| {
-                let value = value.into_bytes();
-                (key.clone(), VersionedValue { value, version })
-            }));
-        }
-        let full = page.scanned >= scan.limit || page.bytes >= scan.max_bytes;
-        if full || work >= limits::MAX_ENTRY_WORK {
-            page.last_key = Some(key).filter(|_| !mutant!(FullPageEndsScan));
-            break;
-        }
-    }
-    Ok(page)
-}
-
 /// The part of a range that follows a key.
-fn after_key(range: KeyRange, keys: &Ordered, key: &Key) -> KeyRange {
+pub(super) fn after_key(range: KeyRange, keys: &Ordered, key: &Key) -> KeyRange {
     let mut after = keys.at(key);
     if !mutant!(PageRepeatsLast) {
         after.push(0);
     }
     range.start.max(after)..range.end
-}
-
-fn project(projection: Option<&Projection>, item: EncodedItem) -> EncodedItem {
-    match projection {
-        Some(projection) => projection.apply(&item),
-        None => item,
-    }
 }
 
 fn item(shard: ShardId, (key, value): (Bytes, Bytes)) -> Result<(Key, Item), StoreError> {
@@ -412,6 +287,13 @@ pub(super) fn decode(shard: ShardId, bytes: &[u8]) -> Result<Item, StoreError> {
     Item::decode(bytes).map_err(|error| damaged(shard, &error))
 }
 
-fn out_of_place(shard: ShardId) -> StoreError {
+pub(super) fn visible(
+    shard: ShardId,
+    stored: &Bytes,
+) -> Result<Option<VersionedValue>, StoreError> {
+    Item::visible(stored).map_err(|error| damaged(shard, &error))
+}
+
+pub(super) fn out_of_place(shard: ShardId) -> StoreError {
     damaged(shard, &"a key is out of its place")
 }

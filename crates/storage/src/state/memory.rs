@@ -380,6 +380,10 @@ impl StateStore for MemoryStore {
         })
     }
 
+    fn cached_view(&self) -> Option<Arc<dyn StateView>> {
+        Some(self.view())
+    }
+
     fn soundness(&self) -> Soundness {
         let inner = self.inner.read();
         inner.holes.soundness(inner.written)

@@ -1,0 +1,185 @@
+//! Pages of items and of index entries.
+//!
+//! Most queries read a few items that are in memory. Handing such a *small page* to another thread
+//! costs more than reading it. So the thread that has the request tries it first, and gives up as
+//! soon as the page needs the disk or grows large.
+
+use items::EncodedItem;
+use model::{IndexSource, Key, Page, Read, Scan, Select, VersionedValue, limits};
+use storage::keys::{self, Derived, Ordered};
+use storage::state::{self, StoreError};
+
+use super::items::{after_key, out_of_place, visible};
+use super::{Items, ReadHandle};
+use crate::ahead::{CHUNK, reading_ahead};
+use crate::error::{ReadError, damaged};
+
+/// The most entries on a page of a local index. Each needs its own read of the item, so a megabyte
+/// of small items could take longer than routers wait.
+const MAX_LOCAL_ENTRIES: u32 = 1000;
+
+/// The most that a small page reads. Each item counts [`ITEM_BYTES`] more than it has.
+const SMALL_BYTES: usize = 48 << 10;
+const ITEM_BYTES: usize = 256;
+/// Each operation of a filter may search a whole item. So with each further group of this many
+/// operations or projected paths, the bytes count once more.
+const SMALL_PARTS: usize = 16;
+
+impl ReadHandle {
+    /// The answer to a query, if it is a small page. Never waits for the disk. It leaves errors to
+    /// [`Items`] too.
+    pub fn small_page(&self, read: &Read) -> Option<Page> {
+        let (source, scan) = read.as_query()?;
+        let mut parts = scan
+            .filter
+            .as_ref()
+            .map_or(0, |it| it.0.len() + it.bytes() / ITEM_BYTES);
+        if let Select::Parts(paths) = &scan.select {
+            parts += paths.0.len() + paths.bytes() / ITEM_BYTES;
+        }
+        let items = self
+            .shared
+            .items_in(self.shared.store.cached_view()?)
+            .ok()?;
+        let room = SMALL_BYTES / (1 + parts / SMALL_PARTS);
+        items.page_within(source, scan, Some(room)).ok()
+    }
+}
+
+impl Items {
+    /// Reads a page. Items that only a prepared transaction has written don't exist yet and don't
+    /// count towards the limit.
+    pub fn page(&self, scan: &Scan) -> Result<Page, ReadError> {
+        self.index_page(IndexSource::Items, scan)
+    }
+
+    /// Reads a page of an index.
+    pub fn index_page(&self, source: IndexSource, scan: &Scan) -> Result<Page, ReadError> {
+        self.page_within(source, scan, None)
+    }
+
+    /// `room` has the bytes that a small page may read.
+    fn page_within(
+        &self,
+        source: IndexSource,
+        scan: &Scan,
+        mut room: Option<usize>,
+    ) -> Result<Page, ReadError> {
+        let (shard, generation) = (self.shard, self.generation);
+        let ahead = room.map_or(CHUNK.min(scan.limit as usize), |_| 0);
+        let mut read = |stored: &bytes::Bytes| {
+            if let Some(room) = &mut room {
+                let left = room.checked_sub(ITEM_BYTES + stored.len());
+                *room = left.ok_or(ReadError::TooLarge)?;
+            }
+            Ok::<_, ReadError>(visible(shard, stored)?)
+        };
+        let IndexSource::Local {
+            number,
+            whole_items,
+        } = source
+        else {
+            let entries = self.scan(&Ordered::items(shard, generation), scan);
+            let items = entries.map(|entry| {
+                let (key, stored) = entry?;
+                let key = keys::item_key(&key).map_err(|error| damaged(shard, &error))?;
+                Ok((key, read(&stored)?))
+            });
+            return fill(scan, scan.limit, items);
+        };
+        let schema = self.configured()?.ok_or(ReadError::NoIndex)?.schema;
+        let index = schema.features.local.get(usize::from(number));
+        let index = index.ok_or(ReadError::NoIndex)?;
+        let projection = index.projection(&schema.keys).filter(|_| !whole_items);
+        let entries = self.scan(&Ordered::local_entries(shard, generation, number), scan);
+        let entries = entries.map(|entry| -> Result<_, StoreError> {
+            let Ok(keys::Key::Derived {
+                record: Derived::LocalEntry(_, entry),
+                ..
+            }) = keys::Key::decode(&entry?.0)
+            else {
+                return Err(out_of_place(shard));
+            };
+            let key = index.item_key(&entry).ok_or_else(|| out_of_place(shard))?;
+            Ok((entry, keys::item(shard, generation, &key)))
+        });
+        let entries = reading_ahead(&*self.store, ahead, entries, |found| {
+            found.as_ref().ok().map(|(_, at)| at.clone())
+        });
+        let items = entries.map(|found| {
+            let (entry, at) = found?;
+            let stored = self.view.get(&at)?;
+            let stored = stored.ok_or_else(|| damaged(shard, &"an index entry has no item"))?;
+            let mut item = read(&stored)?;
+            if let (Some(item), Some(projection)) = (&mut item, &projection) {
+                let whole = EncodedItem::from_bytes(std::mem::take(&mut item.value));
+                item.value = projection.apply(&whole).into_bytes();
+            }
+            Ok((entry, item))
+        });
+        fill(scan, scan.limit.min(MAX_LOCAL_ENTRIES), items)
+    }
+
+    fn scan(&self, keys: &Ordered, scan: &Scan) -> state::Scan {
+        let mut range = match &scan.partition {
+            Some(partition) => keys.partition(partition),
+            None => keys.hashes(scan.hashes),
+        };
+        match &scan.after {
+            Some(after) if scan.backward => range.end = range.end.min(keys.at(after)),
+            Some(after) => range = after_key(range, keys, after),
+            None => {}
+        }
+        if scan.backward && !mutant!(BackwardIgnored) {
+            self.view.scan_back(&range)
+        } else {
+            self.view.scan(&range)
+        }
+    }
+}
+
+fn fill(
+    scan: &Scan,
+    limit: u32,
+    items: impl Iterator<Item = Result<(Key, Option<VersionedValue>), ReadError>>,
+) -> Result<Page, ReadError> {
+    let mut page = Page::default();
+    let mut work = 0;
+    for entry in items {
+        let (key, item) = entry?;
+        let (value, version) = match item {
+            Some(item) => (EncodedItem::from_bytes(item.value), item.version),
+            None if mutant!(PlaceholderInPage) => (
+                EncodedItem::of_binary(&[("key", &key.partition), ("value", b"")]),
+                0,
+            ),
+            None => continue,
+        };
+        page.scanned += 1;
+        page.bytes += value.size() as u32;
+        let filter = scan.filter.as_ref();
+        let selected = filter.map_or(Ok(true), |filter| filter.holds(&value, &mut work));
+        let selected = selected.map_err(ReadError::Filter)?;
+        page.count += u32::from(selected);
+        let value = match &scan.select {
+            _ if !selected => None,
+            Select::All => Some(value),
+            Select::Parts(parts) => {
+                work += parts.work();
+                Some(parts.apply(&value))
+            }
+            Select::Keys => Some(EncodedItem::default()),
+            Select::Count => None,
+        };
+        let is_full =
+            page.scanned >= limit || page.bytes >= scan.max_bytes || work >= limits::MAX_ENTRY_WORK;
+        page.last_key = (is_full && !mutant!(FullPageEndsScan)).then(|| key.clone());
+        if let Some(value) = value.map(EncodedItem::into_bytes) {
+            page.items.push((key, VersionedValue { value, version }));
+        }
+        if is_full {
+            break;
+        }
+    }
+    Ok(page)
+}
