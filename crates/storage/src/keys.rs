@@ -34,12 +34,14 @@
 //!   order, and this way a partition key can't be mistaken for the prefix of a longer one.
 
 mod derived;
+mod marker;
 mod range;
 
 use bytes::Bytes;
 use model::{KeyHash, ShardId, TableId, TransactionId};
 
 pub use derived::Derived;
+pub(crate) use marker::Marker;
 pub use range::{
     KeyRange, Ordered, changes, commits, contents, generation, items, node, other_generations,
     pointer, prepared, replicas, requests, responses, settings, shard, tokens, without,

@@ -1849,6 +1849,42 @@ catalogue! {
         needs: "a bad block",
         caught_by: Test("storage"),
     }
+    DeletionUnmarked "deletion-unmarked" {
+        mistake: "A partition gets no marker in a table that has only deletions of it.",
+        violates: "a scan returns what its view has",
+        needs: "a query after the flush of a deletion",
+        caught_by: Test("storage"),
+    }
+    EmptySortKeySkipped "empty-sort-key-skipped" {
+        mistake: "A query asks a table only for the marker of its partition.",
+        violates: "a scan returns what its view has",
+        needs: "an item without a sort key",
+        caught_by: Test("storage"),
+    }
+    LastPartitionSkipped "last-partition-skipped" {
+        mistake: "A query expects a marker for a table's last partition.",
+        violates: "a scan returns what its view has",
+        needs: "a query of that partition",
+        caught_by: Test("storage"),
+    }
+    MarkerForWideRange "marker-for-wide-range" {
+        mistake: "A scan of several partitions skips the tables without the first one.",
+        violates: "a scan returns what its view has",
+        needs: "a scan that begins at an item",
+        caught_by: Test("storage"),
+    }
+    UnmarkedTableSkipped "unmarked-table-skipped" {
+        mistake: "A query expects markers in a table that is not marked.",
+        violates: "a scan returns what its view has",
+        needs: "a query after a merge into the last level",
+        caught_by: Test("storage"),
+    }
+    UnreadableMarkerSkips "unreadable-marker-skips" {
+        mistake: "A query skips a table in which it can't read its marker.",
+        violates: "damage gives the right answer or an error",
+        needs: "a bad block",
+        caught_by: Test("storage"),
+    }
     JournalEndsUnsynced "journal-ends-unsynced" {
         mistake: "The state store begins a new journal without syncing the old one.",
         violates: "a crash keeps a prefix of the batches",

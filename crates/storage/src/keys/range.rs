@@ -197,7 +197,7 @@ impl Ordered {
 }
 
 /// The first key after all keys with this prefix, which contains a tag.
-fn beyond(mut prefix: Vec<u8>) -> Vec<u8> {
+pub(super) fn beyond(mut prefix: Vec<u8>) -> Vec<u8> {
     while prefix.pop_if(|last| *last == u8::MAX).is_some() {}
     if let Some(last) = prefix.last_mut() {
         *last += 1;

@@ -119,8 +119,8 @@ struct Shared {
     recent: Recent,
     shortcuts: RwLock<Shortcuts>,
     lookups: Lookups,
-    /// The scans since the last merge began.
-    scans: AtomicU64,
+    /// How many runs of the first level the scans have read since the last plan.
+    seeks: AtomicU64,
     /// The number of runs at which the first level is merged.
     due_runs: AtomicUsize,
     free: Gauge,
@@ -208,7 +208,7 @@ impl LsmStore {
             recent: Recent::new(options.shares(0).items, options.recent_everything),
             shortcuts: RwLock::default(),
             lookups: Lookups::default(),
-            scans: AtomicU64::default(),
+            seeks: AtomicU64::default(),
             due_runs: AtomicUsize::new(usize::MAX),
             spare_bytes: AtomicU64::new(free()),
             free,

@@ -146,11 +146,11 @@ impl Compactor {
         let first = tree.first_level();
         let first_bytes = first.iter().flatten().map(|it| it.bytes).sum();
         let needless = first.len().saturating_sub(LEAST_DUE_RUNS - 1) as u64;
-        let scans = shared.scans.swap(0, Relaxed);
+        let seeks = shared.seeks.swap(0, Relaxed);
         self.seeks = if needless == 0 {
             0
         } else {
-            self.seeks + scans * needless
+            self.seeks + seeks * needless / first.len() as u64
         };
         let room = shared.room(shared.kept_free(Kind::Plain));
         let shape = Shape {

@@ -69,6 +69,11 @@ impl Drops {
         next.is_some_and(|it| seqno < it.1 && *it.0.start <= *key)
     }
 
+    /// Whether any drop has a key of this range.
+    pub(super) fn overlap(&self, keys: &Keys) -> bool {
+        !overlapping(&self.open, |it| &it.0, keys).is_empty()
+    }
+
     /// The parts of a range that no drop above `applied` hides, in order.
     pub(super) fn visible(&self, mut keys: Keys, applied: SeqNo) -> Vec<Keys> {
         let mut parts = Vec::new();

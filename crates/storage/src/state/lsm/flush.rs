@@ -108,6 +108,7 @@ impl Shared {
         let settings = Settings {
             style: Style {
                 is_first: true,
+                is_marked: true,
                 key_bytes: sealed.memtable.mean_key_bytes(),
             },
             applied: drops.last,

@@ -36,6 +36,19 @@ impl Entry {
         (self.key.len() + self.value.as_ref().map_or(0, Bytes::len)) as u64
     }
 
+    /// A deletion that is older than all entries, and so hides nothing.
+    pub(super) fn void(key: Bytes) -> Self {
+        Self {
+            key,
+            seqno: 0,
+            value: None,
+        }
+    }
+
+    pub(super) fn is_void(&self) -> bool {
+        self.seqno == 0 && self.value.is_none()
+    }
+
     fn of(it: InternalValue) -> Self {
         Self {
             value: (!it.is_tombstone()).then(|| it.value.into()),

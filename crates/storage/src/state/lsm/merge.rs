@@ -61,6 +61,8 @@ impl Shared {
         let settings = Settings {
             style: Style {
                 is_first: run >= version.tree.levels && merge.kind != Kind::NewLevel,
+                // The oldest run has most partitions, so its markers would save few reads.
+                is_marked: run > 0,
                 key_bytes: weighed / bytes.max(1),
             },
             applied: version.drops.last,

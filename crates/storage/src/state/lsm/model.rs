@@ -4,8 +4,9 @@
 //! failure repeats. `STORE_SEEDS=100..200` chooses other seeds.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
-use ::model::ShardId;
+use ::model::{Partition, ShardId};
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -19,7 +20,7 @@ use super::merge::Merged;
 use super::plan::Merge;
 use super::tests::{everything, flip, quick_dir, random_bytes, stepped};
 use super::*;
-use crate::keys::{self, Derived, Key};
+use crate::keys::{self, Derived, Key, Ordered};
 use crate::state::Scan;
 
 type Contents = BTreeMap<Bytes, Bytes>;
@@ -38,6 +39,18 @@ struct World {
     free: Arc<AtomicU64>,
     store: Option<LsmStore>,
     dir: TempDir,
+}
+
+/// Gives two partitions of items the same hash.
+fn collided(mut key: Vec<u8>) -> Vec<u8> {
+    let [one, other] = [251, 252].map(|it| {
+        let (partition, sort) = (vec![it].into(), Bytes::new());
+        ::model::Key { partition, sort }.hash().0.to_be_bytes()
+    });
+    if let Some(at) = key.windows(8).position(|it| it == one) {
+        key[at..at + 8].copy_from_slice(&other);
+    }
+    key
 }
 
 impl World {
@@ -88,18 +101,55 @@ impl World {
             }
             .encode(),
             4 => Derived::Change(index).encode(shard, generation),
-            partition => {
-                let (partition, sort) = (vec![partition].into(), vec![0; index as usize].into());
-                keys::item(shard, generation, &::model::Key { partition, sort })
+            _ => {
+                let (ordered, partition) = self.partition();
+                let key = ::model::Key {
+                    partition,
+                    sort: self.sort(),
+                };
+                let stored = collided(ordered.at(&key));
+                // No real key is that of a marker, but the store takes any bytes.
+                match keys::Marker::of_key(&stored) {
+                    Some(marker) if self.random.random_ratio(1, 20) => marker.key().to_vec().into(),
+                    _ => stored.into(),
+                }
             }
         }
     }
 
+    fn partition(&mut self) -> (Ordered, Bytes) {
+        let (shard, generation) = self.shard();
+        let (ordered, first) = if self.random.random_ratio(1, 4) {
+            (Ordered::local_entries(shard, generation, 0), 254)
+        } else {
+            (Ordered::items(shard, generation), 251)
+        };
+        (ordered, vec![self.random.random_range(first..=255)].into())
+    }
+
+    fn sort(&mut self) -> Bytes {
+        [&[][..], &[0], &[0, 0], &[255]][self.random.random_range(0..4)].into()
+    }
+
+    /// A range within one partition.
+    fn query(&mut self) -> KeyRange {
+        let (ordered, key) = self.partition();
+        let mut bound = || match self.random.random_range(0..4) {
+            0 => Bound::Included(self.sort()),
+            1 => Bound::Excluded(self.sort()),
+            _ => Bound::Unbounded,
+        };
+        let sort = (bound(), bound());
+        let range = ordered.partition(&Partition { key, sort });
+        collided(range.start)..collided(range.end)
+    }
+
     fn range(&mut self) -> KeyRange {
         let (shard, generation) = self.shard();
-        match self.random.random_range(0..4) {
+        match self.random.random_range(0..5) {
             0 => keys::shard(shard),
             1 => self.key().to_vec()..self.key().to_vec(),
+            2 => self.query(),
             _ => keys::generation(shard, generation),
         }
     }
@@ -253,13 +303,15 @@ impl World {
             );
             self.assert_right(view.get(&key), &had.get(&key).cloned());
         }
-        let range = self.range();
-        let expected = had.into_iter().filter(|it| range.contains(&it.0.to_vec()));
-        self.scans.push(if self.random.random() {
-            (view.scan(&range), expected.collect())
-        } else {
-            (view.scan_back(&range), expected.rev().collect())
-        });
+        for range in [self.range(), self.query(), self.query(), self.query()] {
+            let expected = had.iter().filter(|it| keys::contains(&range, it.0));
+            let expected = expected.map(|(key, value)| (key.clone(), value.clone()));
+            self.scans.push(if self.random.random() {
+                (view.scan(&range), expected.collect())
+            } else {
+                (view.scan_back(&range), expected.rev().collect())
+            });
+        }
         let due: Vec<_> = self
             .scans
             .extract_if(.., |_| self.random.random_ratio(1, 4))
@@ -348,13 +400,19 @@ fn the_model_notices_each_broken_rule() {
     for mutant in [
         Mutant("DeletionGoesEarly"),
         Mutant("DeletionGoesInHole"),
+        Mutant("DeletionUnmarked"),
         Mutant("DropEndsEarly"),
+        Mutant("EmptySortKeySkipped"),
         Mutant("HoleNotAsked"),
+        Mutant("LastPartitionSkipped"),
+        Mutant("MarkerForWideRange"),
         Mutant("MergeSkipsError"),
         Mutant("NewestRunsGoDown"),
         Mutant("NumbersIgnoreList"),
         Mutant("RewriteTrustsMemtable"),
         Mutant("TableRemovedUnderScan"),
+        Mutant("UnmarkedTableSkipped"),
+        Mutant("UnreadableMarkerSkips"),
         Mutant("ViewReadsLatestVersion"),
     ] {
         assert!(mutants::is_noticed(mutant, || run(0..100)), "{mutant}");

@@ -7,12 +7,19 @@ use std::collections::binary_heap::PeekMut;
 use super::format::{Entries, Entry};
 use crate::state::StoreError;
 
+/// Passing this many bytes takes about as long as passing one more entry.
+const ENTRY_BYTES: u64 = 1 << 10;
+
 /// It ends at the first error, because the failed source may have newer entries than the others.
 pub(super) struct Newest<'a> {
     /// Nothing is read before the first step.
     unread: Vec<Entries<'a>>,
     heads: BinaryHeap<Head<'a>>,
     is_backward: bool,
+    /// How many entries the last key had.
+    pub(super) versions: u64,
+    /// The same, where large entries count as several.
+    pub(super) work: u64,
 }
 
 /// A source with its next entry. The greatest has the next key.
@@ -28,12 +35,14 @@ impl<'a> Newest<'a> {
             heads: BinaryHeap::with_capacity(sources.len()),
             unread: sources,
             is_backward,
+            versions: 0,
+            work: 0,
         }
     }
 
     fn step(&mut self) -> Result<Option<Entry>, StoreError> {
         let is_backward = self.is_backward;
-        for mut rest in std::mem::take(&mut self.unread) {
+        while let Some(mut rest) = self.unread.pop() {
             let first = rest.next().transpose()?;
             self.heads.extend(first.map(|entry| Head {
                 entry,
@@ -42,6 +51,7 @@ impl<'a> Newest<'a> {
             }));
         }
         let mut newest: Option<Entry> = None;
+        (self.versions, self.work) = (0, 0);
         while let Some(mut head) = self.heads.peek_mut()
             && newest.as_ref().is_none_or(|it| it.key == head.entry.key)
         {
@@ -49,6 +59,8 @@ impl<'a> Newest<'a> {
                 Some(next) => std::mem::replace(&mut head.entry, next),
                 None => PeekMut::pop(head).entry,
             };
+            self.versions += 1;
+            self.work += 1 + entry.bytes() / ENTRY_BYTES;
             let rank = |it: &Entry| (it.seqno, it.value.is_some());
             if newest.as_ref().is_none_or(|it| rank(it) < rank(&entry)) {
                 newest = Some(entry);
@@ -62,7 +74,9 @@ impl Iterator for Newest<'_> {
     type Item = Result<Entry, StoreError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.step().inspect_err(|_| self.heads.clear()).transpose()
+        self.step()
+            .inspect_err(|_| (self.unread, self.heads) = Default::default())
+            .transpose()
     }
 }
 

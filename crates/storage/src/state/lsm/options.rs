@@ -38,9 +38,9 @@ pub struct LsmOptions {
     pub open_files: usize,
     /// Compaction stops when no more than this many bytes are free on the disk.
     pub keep_free_bytes: u64,
-    /// If a step of a scan takes this long, the store looks for a shortcut over the deleted keys and
-    /// old versions that it has passed. The default is the time for about 200 of them.
-    pub slow_step: Duration,
+    /// If a step of a scan passes this many deleted entries or old versions, the store looks for a
+    /// shortcut over them.
+    pub long_step: u64,
     /// How often all files are checked for damage. Zero means never.
     pub check_every: Duration,
     /// A table counts as damaged once the system has refused to read it for this long.
@@ -68,7 +68,7 @@ impl Default for LsmOptions {
             pending_keys: 2048,
             open_files: descriptors.clamp(DESCRIPTORS.0, DESCRIPTORS.1) as usize,
             keep_free_bytes: 0,
-            slow_step: Duration::from_micros(50),
+            long_step: 200,
             check_every: Duration::from_hours(7 * 24),
             unreadable_timeout: Duration::from_secs(30),
             most_table_bytes: 64 << 20,

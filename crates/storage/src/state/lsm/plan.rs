@@ -5,8 +5,8 @@
 //! A merge costs `1 + lower / upper` bytes for each byte that it brings down. So writes are cheap
 //! with many runs, and with levels that grow evenly from the first to the last.
 //!
-//! Runs cost space, and each scan seeks in all of them. So a small store, a store that is short of
-//! space, and a store with many scans merge earlier.
+//! Runs cost space, and a scan seeks in all that may have its keys. So a small store, a store that is
+//! short of space, and a store with many such seeks merge earlier.
 
 use std::ops::Range;
 

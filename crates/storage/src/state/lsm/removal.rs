@@ -51,8 +51,11 @@ impl Shared {
             return None;
         }
         let mut found = Vec::new();
-        for entry in Newest::new(version.sources(&keys, u64::MAX, false), false) {
+        for entry in Newest::new(version.sources(&keys, u64::MAX, false).0, false) {
             let entry = entry.ok()?;
+            if entry.is_void() {
+                continue;
+            }
             *budget = budget.checked_sub(entry.bytes())?;
             // The key may be a slice of a whole block.
             found.extend(entry.value.map(|_| Bytes::copy_from_slice(&entry.key)));

@@ -3,22 +3,23 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::Shared;
+use super::drops::Keys;
 use super::format::{self, SeqNo};
 use super::newest::Newest;
 use super::shortcuts::{Piece, after};
 use super::version::Version;
-use super::{Shared, drops};
 use crate::keys::KeyRange;
 use crate::state::{Scan, StateView, StoreError};
 
 /// A scan learns nothing if a write keeps it waiting for longer.
 const WRITE_TIMEOUT: Duration = Duration::from_millis(5);
-/// A step may take this much longer for each byte of its value.
-const NANOS_PER_BYTE: u64 = 2;
+/// A scan offers its core after this much [work](Newest::work), because that reads the clock.
+const GIVE_WAY_EVERY: u64 = 8;
 
 type Entry = (Bytes, Bytes);
 
@@ -44,48 +45,51 @@ impl LsmView {
         }
     }
 
-    /// They have only the tables and memtables of this view, and don't keep the view open. The range
-    /// must not be empty.
-    fn sources(&self, range: &KeyRange, is_backward: bool) -> Vec<format::Entries<'static>> {
-        self.shared.move_pending_in(range);
-        self.version
-            .sources(&drops::shared(range), self.seqno, is_backward)
-    }
-
-    fn entries(&self, range: &KeyRange, is_backward: bool) -> Scan {
-        live(Newest::new(self.sources(range, is_backward), is_backward))
-    }
-
-    /// Whether a range is empty, and how long it took to find that out.
-    fn first_of(self, range: &KeyRange) -> (bool, Duration) {
-        let mut entries = self.entries(range, false);
-        drop(self);
-        let begun = Instant::now();
-        (entries.next().is_none(), begun.elapsed())
+    /// See [`Version::sources`]. They don't keep the view open. The range must not be empty.
+    fn sources(
+        &self,
+        range: KeyRange,
+        is_backward: bool,
+    ) -> (Vec<format::Entries<'static>>, u64, Keys) {
+        self.shared.move_pending_in(&range);
+        let keys = range.start.into()..range.end.into();
+        let (sources, seeks) = self.version.sources(&keys, self.seqno, is_backward);
+        (sources, seeks, keys)
     }
 
     /// Opens all pieces now, because the scan must not keep the view.
     fn scan_in(&self, range: &KeyRange, is_backward: bool) -> Scan {
-        let shared = &self.shared;
+        if range.end.strip_suffix(&[0]) == Some(&range.start) {
+            return Box::new(self.entry(range.start.clone()).into_iter());
+        }
+        let (shared, mut most_seeks) = (&self.shared, 0);
         let pieces = shared
             .shortcuts
             .read()
             .pieces(range, self.seqno, is_backward);
-        shared.scans.fetch_add(1, Relaxed);
-        let open = |piece| match piece {
-            Piece::Range(range) => Open::Range(self.entries(&range, is_backward), range),
-            Piece::Key(key) => {
-                let value = self.get(&key).transpose();
-                Open::Key(value.map(|value| Ok((key.into(), value?))))
+        let mut open = pieces.into_iter().map(|piece| match piece {
+            Piece::Range(range) => {
+                let (sources, seeks, keys) = self.sources(range, is_backward);
+                most_seeks = most_seeks.max(seeks);
+                Open::Range(Live::new(sources, is_backward), keys)
             }
-        };
-        Box::new(Pieces {
-            open: pieces.into_iter().map(open).collect(),
+            Piece::Key(key) => Open::Key(self.entry(key)),
+        });
+        let scan = Box::new(Pieces {
+            current: open.next(),
+            later: open.collect(),
             is_backward,
             last: None,
-            slow_step: shared.options.slow_step,
+            long_step: shared.options.long_step,
             shared: Arc::clone(shared),
-        })
+        });
+        shared.seeks.fetch_add(most_seeks, Relaxed);
+        scan
+    }
+
+    fn entry(&self, key: Vec<u8>) -> Option<Result<Entry, StoreError>> {
+        let value = self.get(&key).transpose()?;
+        Some(value.map(|value| (key.into(), value)))
     }
 }
 
@@ -107,106 +111,132 @@ impl StateView for LsmView {
         if range.is_empty() {
             return Ok(None);
         }
-        let readable = self.sources(range, false).into_iter().map(|source| {
-            Box::new(source.filter(|it| !matches!(it, Err(StoreError::Damaged(_))))) as _
-        });
-        let first = live(Newest::new(readable.collect(), false)).next();
-        Ok(first.transpose()?.map(|(key, _)| key))
+        let readable = self
+            .sources(range.clone(), false)
+            .0
+            .into_iter()
+            .map(|source| {
+                Box::new(source.filter(|it| !matches!(it, Err(StoreError::Damaged(_))))) as _
+            });
+        let first = Live::new(readable.collect(), false).step()?;
+        Ok(first.map(|(key, _)| key))
     }
 }
 
-fn live(entries: Newest<'static>) -> Scan {
-    Box::new(entries.filter_map(|entry| entry.map(|it| Some((it.key, it.value?))).transpose()))
+/// The entries that are not deleted.
+struct Live {
+    entries: Newest<'static>,
+    /// The work that the last step has spent on deleted keys.
+    wasted: u64,
+    /// The work since the scan last offered its core.
+    work: u64,
+}
+
+impl Live {
+    fn new(sources: Vec<format::Entries<'static>>, is_backward: bool) -> Self {
+        Self {
+            entries: Newest::new(sources, is_backward),
+            wasted: 0,
+            work: 0,
+        }
+    }
+
+    fn step(&mut self) -> Result<Option<Entry>, StoreError> {
+        self.wasted = 0;
+        while let Some(entry) = self.entries.next().transpose()? {
+            self.work += self.entries.work;
+            // The entry of a local index is empty, but its reader then gets an item of any size.
+            if self.work >= GIVE_WAY_EVERY || entry.value.as_ref().is_some_and(Bytes::is_empty) {
+                self.work = 0;
+                stint::give_way();
+            }
+            match entry.value {
+                Some(value) => return Ok(Some((entry.key, value))),
+                None => self.wasted += self.entries.work,
+            }
+        }
+        Ok(None)
+    }
 }
 
 enum Open {
-    Range(Scan, KeyRange),
+    Range(Live, Keys),
     Key(Option<Result<Entry, StoreError>>),
 }
 
 struct Pieces {
-    open: VecDeque<Open>,
+    current: Option<Open>,
+    later: VecDeque<Open>,
     is_backward: bool,
-    /// The last key from the first of the open pieces.
+    /// The last key from the current piece.
     last: Option<Bytes>,
-    /// Doubles whenever a step was slow for another reason, such as the disk.
-    slow_step: Duration,
+    /// Doubles whenever a long step gave no gap.
+    long_step: u64,
     shared: Arc<Shared>,
+}
+
+impl Pieces {
+    /// The next entry of the current piece.
+    fn step(&mut self) -> Result<Option<Entry>, StoreError> {
+        let (live, range) = match &mut self.current {
+            Some(Open::Range(live, range)) => (live, range),
+            Some(Open::Key(entry)) => return entry.take().transpose(),
+            None => return Ok(None),
+        };
+        let next = live.step()?;
+        let key = next.as_ref().map(|(key, _)| key.clone());
+        if live.wasted >= self.long_step {
+            let passed = between(
+                range,
+                self.last.as_deref(),
+                key.as_deref(),
+                self.is_backward,
+            );
+            if !self.shared.learn_gap(&passed) {
+                self.long_step = self.long_step.saturating_mul(2);
+            }
+        }
+        if let Some(key) = &key
+            && live.entries.versions >= self.long_step
+        {
+            self.shared.shortcuts.write().add_hot(key);
+        }
+        self.last = key;
+        Ok(next)
+    }
 }
 
 impl Iterator for Pieces {
     type Item = Result<Entry, StoreError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        stint::give_way();
         loop {
-            let next = match self.open.front_mut()? {
-                Open::Key(entry) => entry.take(),
-                Open::Range(entries, range) => {
-                    let begun = Instant::now();
-                    let next = entries.next();
-                    let found = next.as_ref().and_then(|entry| entry.as_ref().ok());
-                    let bytes = found.map_or(0, |(_, value)| value.len() as u64);
-                    let key = found.map(|(key, _)| key.clone());
-                    let slow = self
-                        .slow_step
-                        .saturating_add(Duration::from_nanos(bytes * NANOS_PER_BYTE));
-                    if begun.elapsed() >= slow && !matches!(next, Some(Err(_))) {
-                        let passed = between(
-                            range,
-                            self.last.as_deref(),
-                            key.as_deref(),
-                            self.is_backward,
-                        );
-                        if !self.shared.learn(&passed, key.as_deref(), slow) {
-                            self.slow_step = self.slow_step.saturating_mul(2);
-                        }
-                    }
-                    self.last = key;
-                    next
-                }
-            };
-            match next {
-                Some(Ok(entry)) => return Some(Ok(entry)),
-                Some(Err(error)) => {
-                    self.open.clear();
+            match self.step() {
+                Ok(Some(entry)) => return Some(Ok(entry)),
+                Ok(None) => self.current = self.later.pop_front(),
+                Err(error) => {
+                    (self.current, self.later) = Default::default();
                     return Some(Err(error));
                 }
-                None => drop(self.open.pop_front()),
             }
+            self.current.as_ref()?;
         }
     }
 }
 
 /// The keys that a step from `last` to `next` has passed. `None` stands for an end of the range.
-fn between(
-    range: &KeyRange,
-    last: Option<&[u8]>,
-    next: Option<&[u8]>,
-    is_backward: bool,
-) -> KeyRange {
+fn between(range: &Keys, last: Option<&[u8]>, next: Option<&[u8]>, is_backward: bool) -> KeyRange {
     let (low, high) = if is_backward {
         (next, last)
     } else {
         (last, next)
     };
-    low.map_or_else(|| range.start.clone(), after)..high.unwrap_or(&range.end).to_vec()
+    low.map_or_else(|| range.start.to_vec(), after)..high.unwrap_or(&range.end).to_vec()
 }
 
 impl Shared {
-    /// Repeats the two parts of a slow step, and adds a shortcut for each that is slow again. Now
-    /// their blocks are in memory. Returns whether one of them was.
-    fn learn(self: &Arc<Self>, passed: &KeyRange, key: Option<&[u8]>, slow: Duration) -> bool {
-        let has_gap = self.learn_gap(passed, slow / 2);
-        let is_hot =
-            |key: &&[u8]| LsmView::of(self).first_of(&(key.to_vec()..after(key))).1 >= slow / 2;
-        let hot = key
-            .filter(is_hot)
-            .inspect(|key| self.shortcuts.write().add_hot(key));
-        has_gap || hot.is_some()
-    }
-
-    fn learn_gap(self: &Arc<Self>, range: &KeyRange, slow: Duration) -> bool {
+    /// Repeats a long step in the latest view. Returns whether its range has become a gap.
+    fn learn_gap(self: &Arc<Self>, range: &KeyRange) -> bool {
         let Some(between_batches) = self.writer.try_lock_for(WRITE_TIMEOUT) else {
             return false;
         };
@@ -216,11 +246,16 @@ impl Shared {
         let view = LsmView::of(self);
         drop(between_batches);
         let seqno = view.seqno;
-        let (is_empty, took) = view.first_of(range);
-        let is_gap = (is_empty || mutant!(GapUnverified)) && took >= slow;
+        let mut live = Live::new(view.sources(range.clone(), false).0, false);
+        drop(view);
+        let is_empty = matches!(live.step(), Ok(None)) || mutant!(GapUnverified);
+        let is_gap = is_empty && live.wasted >= self.options.long_step / 2;
         self.shortcuts
             .write()
             .settle(range, watch, is_gap.then_some(seqno));
-        took >= slow
+        is_gap
     }
 }
+
+#[cfg(test)]
+mod tests;

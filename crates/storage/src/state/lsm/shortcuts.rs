@@ -1,6 +1,6 @@
 //! Lets scans jump over deleted keys and old versions.
 //!
-//! Until a compaction removes them, the tree keeps a marker for each deleted key, and every version
+//! Until a compaction removes them, the tree keeps an entry for each deleted key, and every version
 //! of a key. Its iterator steps through all of them. So the head of a queue, or a partition with a
 //! counter, gets slower with each write. This module remembers two kinds of *shortcuts*:
 //!
@@ -9,8 +9,7 @@
 //! | a *gap*: a range without live keys | leaves the range out | each put shrinks the gap before the tree has its key |
 //! | a *hot key*, with many versions | gets the key, which finds the newest version at once | a get returns what the scan would |
 //!
-//! The iterator does not tell what it skips. So scans time their steps, and [`learn`](super::scan)
-//! from slow ones. Time only decides which shortcuts exist, never what a scan returns.
+//! [Scans](super::scan) count the entries that each step passes, and learn from long steps.
 //!
 //! A gap begins as *watched*: puts shrink it, but scans don't use it. Then a view is taken. If the
 //! range is empty in that view, the gap holds for it and all later views.

@@ -62,7 +62,7 @@ pub(super) fn stepped() -> LsmOptions {
         least_drop_bytes: 0,
         least_garbage_bytes: 1,
         garbage_delay: Duration::ZERO,
-        slow_step: Duration::MAX,
+        long_step: u64::MAX,
         ..LsmOptions::small()
     }
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::drops::{Drops, Keys, common, overlapping};
 use super::format::{Entries, Entry, Memtable, Probe, SeqNo, Table, directed};
-use crate::keys::contains;
+use crate::keys::{Marker, contains};
 use crate::state::StoreError;
 
 #[derive(Clone, Default)]
@@ -149,45 +149,66 @@ impl Version {
     }
 
     /// The entries that a view sees in a range, which must not be empty: one source for each
-    /// memtable, run and hole. They keep only the tables of that range.
+    /// memtable, run and hole that may have some. They keep only the tables of that range.
+    ///
+    /// Also returns how many of them are runs of the first level.
     pub(super) fn sources(
         &self,
         keys: &Keys,
         view: SeqNo,
         is_backward: bool,
-    ) -> Vec<Entries<'static>> {
+    ) -> (Vec<Entries<'static>>, u64) {
         let mut sources: Vec<Entries<'static>> = Vec::with_capacity(self.tree.runs.len() + 2);
+        let drops = Some(&self.drops).filter(|it| it.overlap(keys));
         for memtable in self.memtables() {
-            let (entries, drops) = (memtable.range(keys, is_backward), Arc::clone(&self.drops));
-            let seen = entries.filter(move |it| it.seqno < view && !drops.hides(&it.key, it.seqno));
-            sources.push(Box::new(seen.map(Ok)));
+            let (entries, drops) = (memtable.range(keys, is_backward), drops.cloned());
+            let seen = entries.filter(move |it| it.seqno < view);
+            // A scan counts the dropped entries too, so that it learns to jump over them.
+            sources.push(Box::new(seen.map(move |it| match &drops {
+                Some(drops) if drops.hides(&it.key, it.seqno) => Ok(Entry::void(it.key)),
+                _ => Ok(it),
+            })));
         }
-        for run in &self.tree.runs {
-            let parts = tables_in(run, keys).iter().flat_map(|table| {
-                let parts = self.visible(table, keys).into_iter();
-                parts.map(|part| (Arc::clone(table), part))
+        let partition = Marker::of_range(&keys.start, &keys.end);
+        let probes = partition
+            .as_ref()
+            .map(|(marker, bare)| (Probe::new(marker.key()), bare.map(Probe::new)));
+        let mut seeks = 0;
+        for (number, run) in self.tree.runs.iter().enumerate() {
+            // If several tables overlap a partition, each of them has a key of it.
+            sources.push(match (tables_in(run, keys), probes) {
+                ([], _) => continue,
+                ([table], Some((marker, bare))) if table.lacks_partition(marker, bare) => continue,
+                ([table], _) if drops.is_none() => {
+                    Box::new(Arc::clone(table).range(keys.clone(), is_backward))
+                }
+                (tables, _) => self.visible_entries(tables, keys, is_backward),
             });
-            let parts: Vec<_> = parts.collect();
-            if !parts.is_empty() {
-                let parts = directed(parts.into_iter(), is_backward);
-                sources.push(Box::new(
-                    parts.flat_map(move |(table, part)| table.range(part, is_backward)),
-                ));
-            }
+            seeks += u64::from(number >= self.tree.levels);
         }
         for hole in &self.tree.holes {
             for part in self.visible(&hole.table, &common(&hole.keys, keys)) {
-                // This deletion hides nothing. It delays the read until the scan reaches the hole.
-                let key = if is_backward { &part.end } else { &part.start }.clone();
-                let edge = Entry {
-                    key,
-                    seqno: 0,
-                    value: None,
-                };
+                // This entry delays the read until the scan reaches the hole.
+                let edge = Entry::void(if is_backward { &part.end } else { &part.start }.clone());
                 let entries = Arc::clone(&hole.table).range(part, is_backward);
                 sources.push(Box::new(std::iter::once(Ok(edge)).chain(entries)));
             }
         }
-        sources
+        (sources, seeks)
+    }
+
+    fn visible_entries(
+        &self,
+        tables: &[Arc<Table>],
+        keys: &Keys,
+        is_backward: bool,
+    ) -> Entries<'static> {
+        let parts = tables.iter().flat_map(|table| {
+            let parts = self.visible(table, keys).into_iter();
+            parts.map(|part| (Arc::clone(table), part))
+        });
+        let parts: Vec<_> = parts.collect();
+        let parts = directed(parts.into_iter(), is_backward);
+        Box::new(parts.flat_map(move |(table, part)| table.range(part, is_backward)))
     }
 }

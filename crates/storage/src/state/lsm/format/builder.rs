@@ -1,55 +1,137 @@
 //! Writes one table.
+//!
+//! A filter knows only whole keys, and a query has only a partition. So a *marked* table has a
+//! [`Marker`] after each partition, and a query asks the filter for that. The table's last partition
+//! has none, because it may go on in the next table.
+//!
+//! In any table, a block that ends with a partition also gets its marker. The index then shows that
+//! a query need not read the next block.
+//!
+//! Markers are stored as weak tombstones, which have no other use here. No read returns them.
 
 use std::io;
 use std::path::PathBuf;
 
-use lsm_tree::CompressionType;
+use bytes::Bytes;
 use lsm_tree::config::BloomConstructionPolicy;
 use lsm_tree::table::Writer;
+use lsm_tree::{CompressionType, InternalValue, ValueType};
 
 use super::{Entry, guard};
+use crate::keys::Marker;
 
 /// Larger blocks are compressed better, but a get decompresses a whole one.
 pub(crate) const BLOCK_BYTES: u32 = 4 << 10;
+/// The largest size that the crate accepts. With it, the builder decides where blocks end.
+const MOST_BLOCK_BYTES: u32 = 4 << 20;
+/// The `initial_level` of a marked table. The crate only stores this byte, and has no such level.
+pub(super) const MARKED: u8 = 0x80;
 
 #[derive(Clone, Copy)]
 pub(crate) struct Style {
     /// Whether the table is for the first level.
     pub(crate) is_first: bool,
+    /// Whether its partitions get markers.
+    pub(crate) is_marked: bool,
     /// The typical length of its keys.
     pub(crate) key_bytes: u64,
 }
 
-pub(crate) struct Builder(Writer);
+pub(crate) struct Builder {
+    /// `None` after an error.
+    writer: Option<Writer>,
+    is_marked: bool,
+    block_bytes: u64,
+    /// The bytes of the entries in the open block.
+    filled: u64,
+    /// It waits for the next entry, which shows whether its partition ends.
+    last: Option<Entry>,
+    marker: Option<Marker>,
+}
 
 impl Builder {
     pub(crate) fn create(path: PathBuf, id: u64, style: Style) -> io::Result<Self> {
         // The top of the index stays in memory, with a key for each block of the index. So blocks
         // grow with the keys.
         let block = |keys: u32| (keys * style.key_bytes.min(1024) as u32).max(BLOCK_BYTES);
-        let writer = guard(|| Writer::new(path, id, u8::from(!style.is_first)))?
+        let level = if style.is_marked { MARKED } else { 1 };
+        let writer = guard(|| Writer::new(path, id, level))?
             .use_data_block_compression(CompressionType::Lz4)
-            .use_data_block_size(block(16))
+            .use_data_block_size(MOST_BLOCK_BYTES)
             .use_partitioned_index()
             .use_meta_partition_size(block(64));
         // A get asks the filter of each run in the first level, so those are larger and stay in
         // memory. The others are split into blocks, because a whole one may not fit in the cache.
         let bits = BloomConstructionPolicy::BitsPerKey;
-        Ok(Self(if style.is_first {
+        let writer = if style.is_first {
             writer.use_bloom_policy(bits(14.0))
         } else {
             writer.use_partitioned_filter().use_bloom_policy(bits(10.0))
-        }))
+        };
+        Ok(Self {
+            writer: Some(writer),
+            is_marked: style.is_marked,
+            block_bytes: block(16).into(),
+            filled: 0,
+            last: None,
+            marker: None,
+        })
     }
 
     /// The caller checks that the keys ascend.
     pub(crate) fn add(&mut self, entry: Entry) -> io::Result<()> {
-        guard(|| self.0.write(entry.into_internal()))
+        let due = self.marker.take_if(|it| *it.key() <= *entry.key);
+        // An entry with a marker's key serves as that marker.
+        self.write_last(due.filter(|it| *it.key() != *entry.key))?;
+        if self.marker.is_none() && !(mutant!(DeletionUnmarked) && entry.value.is_none()) {
+            self.marker = Marker::of_key(&entry.key);
+        }
+        self.last = Some(entry);
+        Ok(())
     }
 
     /// Syncs the file and its directory, and returns its checksum. It must have an entry.
-    pub(crate) fn finish(self) -> io::Result<u128> {
-        let finished = guard(|| self.0.finish())?.ok_or(io::ErrorKind::InvalidInput)?;
+    pub(crate) fn finish(mut self) -> io::Result<u128> {
+        self.write_last(None)?;
+        let writer = self.writer.ok_or(io::ErrorKind::InvalidInput)?;
+        let finished = guard(|| writer.finish())?.ok_or(io::ErrorKind::InvalidInput)?;
         Ok(finished.1.into_u128())
+    }
+
+    fn write_last(&mut self, marker: Option<Marker>) -> io::Result<()> {
+        let Some(entry) = self.last.take() else {
+            return Ok(());
+        };
+        self.filled += entry.bytes();
+        let is_full = self.filled >= self.block_bytes;
+        let mut last = entry.into_internal();
+        if let Some(marker) = marker.filter(|_| self.is_marked || is_full) {
+            self.write(last)?;
+            last = InternalValue::from_components(
+                marker.key(),
+                Bytes::new(),
+                0,
+                ValueType::WeakTombstone,
+            );
+        }
+        if is_full {
+            self.end_block(last)
+        } else {
+            self.write(last)
+        }
+    }
+
+    fn write(&mut self, value: InternalValue) -> io::Result<()> {
+        let writer = self.writer.as_mut().ok_or(io::ErrorKind::InvalidInput)?;
+        guard(|| writer.write(value))
+    }
+
+    fn end_block(&mut self, last: InternalValue) -> io::Result<()> {
+        let writer = self.writer.take().ok_or(io::ErrorKind::InvalidInput)?;
+        let mut writer = writer.use_data_block_size(0);
+        guard(|| writer.write(last))?;
+        self.writer = Some(writer.use_data_block_size(MOST_BLOCK_BYTES));
+        self.filled = 0;
+        Ok(())
     }
 }

@@ -9,11 +9,14 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use lsm_tree::table::filter::standard_bloom::Builder as Bloom;
-use lsm_tree::table::{Block, BlockHandle, IndexBlock};
-use lsm_tree::{Cache, Checksum, CompressionType, DescriptorTable, Metrics, Slice};
+use lsm_tree::table::{Block, BlockHandle, DataBlock, IndexBlock};
+use lsm_tree::{
+    Cache, Checksum, CompressionType, DescriptorTable, InternalValue, Metrics, Slice, ValueType,
+};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use super::builder::MARKED;
 use super::{Entries, Entry, SeqNo, archive, directed, guard};
 use crate::Fault;
 use crate::keys::contains;
@@ -59,6 +62,8 @@ pub(crate) struct Table {
     pub(crate) keys: Keys,
     pub(crate) bytes: u64,
     pub(crate) health: Mutex<Health>,
+    /// See [`Builder`](super::Builder).
+    is_marked: bool,
     alarm: Arc<Alarm>,
     inner: lsm_tree::Table,
 }
@@ -139,10 +144,24 @@ impl Folder {
             keys: keys.min().clone().into()..after(keys.max()).into(),
             bytes: inner.metadata.file_size + summaries,
             health: Mutex::new(Health::Sound),
+            // After an error, queries just read the table.
+            is_marked: guard(|| is_marked(&inner)).unwrap_or(false)
+                || mutant!(UnmarkedTableSkipped),
             alarm: Arc::clone(&self.alarm),
             inner,
         }))
     }
+}
+
+fn is_marked(table: &lsm_tree::Table) -> lsm_tree::Result<bool> {
+    let file = File::open(&*table.path)?;
+    let metadata = Block::from_file(&file, table.regions.metadata, CompressionType::None)?;
+    let level = DataBlock::new(metadata).point_read(b"initial_level", SeqNo::MAX);
+    Ok(level.is_some_and(|it| *it.value == [MARKED]))
+}
+
+fn unless_marker(stored: InternalValue) -> Option<Entry> {
+    (stored.key.value_type != ValueType::WeakTombstone).then(|| Entry::of(stored))
 }
 
 impl Table {
@@ -194,7 +213,7 @@ impl Table {
         };
         match self.read(|| self.inner.get(key, SeqNo::MAX, hash)) {
             Err(StoreError::Damaged(_)) if !is_in_hole() => {}
-            found => return Ok(found?.map(Entry::of)),
+            found => return Ok(found?.and_then(unless_marker)),
         }
         let mut indexed = Arc::clone(self).range(key.to_vec().into()..after(key).into(), false);
         let scanned = |_| {
@@ -207,6 +226,22 @@ impl Table {
             .transpose()
             .or_else(scanned)?
             .filter(|it| it.key == key))
+    }
+
+    /// Whether it surely has no entry of a partition. `bare` is the key without a sort key.
+    pub(crate) fn lacks_partition(&self, marker: Probe<'_>, bare: Option<Probe<'_>>) -> bool {
+        let lacks = |Probe { key, hash }| {
+            let may_have = self.read(|| match &self.inner.pinned_filter_block {
+                Some(filter) => filter.maybe_contains_hash(hash),
+                // The crate asks a filter in blocks only as part of a get.
+                None => Ok(self.inner.get(key, SeqNo::MAX, hash)?.is_some()),
+            });
+            !may_have.unwrap_or(!mutant!(UnreadableMarkerSkips))
+        };
+        self.is_marked
+            && (*marker.key < *self.keys.end || mutant!(LastPartitionSkipped))
+            && lacks(marker)
+            && bare.is_none_or(lacks)
     }
 
     /// The entries of a range. After an error it goes on with the next block.
@@ -224,7 +259,7 @@ impl Table {
             errors_left -= u64::from(next.is_err());
             next.transpose()
         };
-        std::iter::from_fn(next).map(|it| it.map(Entry::of))
+        std::iter::from_fn(next).filter_map(|it| it.map(unless_marker).transpose())
     }
 
     /// All entries, read without the index and the cache. The caller must stop at an error.
@@ -233,7 +268,9 @@ impl Table {
             Err(error) => Box::new(std::iter::once(Err(error))),
             Ok(mut entries) => {
                 let next = move || self.read(|| entries.next().transpose()).transpose();
-                Box::new(std::iter::from_fn(next).map(|it| it.map(Entry::of)))
+                Box::new(
+                    std::iter::from_fn(next).filter_map(|it| it.map(unless_marker).transpose()),
+                )
             }
         }
     }

@@ -5,6 +5,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
+use crate::state::lsm::tests::{put, quick_dir, stepped};
 use crate::state::{Batch, LsmOptions, LsmStore, StateStore};
 
 fn range(start: u8, end: u8) -> KeyRange {
@@ -87,14 +88,48 @@ fn a_key_that_is_put_while_its_range_is_watched_stays_out_of_the_gap() {
     assert_eq!(keys, [vec![5]]);
 }
 
-/// Every step counts as slow, so the store learns all that it can. Views and scans are used after
+#[test]
+fn a_scan_learns_from_many_dead_entries_and_from_large_ones() {
+    let dir = quick_dir();
+    let options = LsmOptions {
+        long_step: 20,
+        pending_keys: 0,
+        ..stepped()
+    };
+    let store = LsmStore::stepped(dir.path(), &options).unwrap();
+    for (first, keys, bytes) in [(1, 2, 1), (3, 10, 1), (5, 1, 30_000), (7, 20, 1)] {
+        let mut deletions = Batch::new();
+        for key in 0..keys {
+            store.write(put(vec![first, key], vec![0; bytes])).unwrap();
+            store.write(put(vec![first + 1], vec![0; bytes])).unwrap();
+            deletions.delete(vec![first, key]);
+        }
+        if first == 7 {
+            store.drop_ranges(&[range(7, 8)]).unwrap();
+        } else {
+            store.write(deletions).unwrap();
+        }
+    }
+    assert_eq!(store.view().scan(&range(0, 9)).count(), 4);
+    let shortcuts = store.shared.shortcuts.read();
+    let learnt = shortcuts
+        .by_start
+        .iter()
+        .map(|(start, it)| (start[0], it.kind == Kind::Hot));
+    assert_eq!(
+        learnt.collect::<Vec<_>>(),
+        [(2, false), (4, false), (6, false), (8, true)]
+    );
+}
+
+/// Every step counts as long, so the store learns all that it can. Views and scans are used after
 /// further writes.
 #[test]
 fn scans_with_shortcuts_return_what_their_views_have() {
     for seed in 0..30 {
         let dir = tempfile::tempdir().unwrap();
         let options = LsmOptions {
-            slow_step: Duration::ZERO,
+            long_step: 0,
             ..LsmOptions::small()
         };
         let store = LsmStore::open(dir.path(), &options).unwrap();
