@@ -28,6 +28,9 @@ pub enum StoreError {
     /// The store is unusable since an earlier failure, which is final.
     #[error("state store: unavailable since an earlier failure: {0}")]
     Failed(String),
+    /// A read of a [cached view](super::StateStore::cached_view) needs the disk, or much time.
+    #[error("the read needs a thread that may wait")]
+    WouldWait,
 }
 
 impl StoreError {
@@ -46,6 +49,7 @@ impl StoreError {
         match self {
             Self::Io { error, .. } => Fault::of(error),
             Self::Damaged(_) => Fault::Damage,
+            Self::WouldWait => Fault::Shortage,
             Self::Locked(_) | Self::Failed(_) => Fault::Refused,
         }
     }

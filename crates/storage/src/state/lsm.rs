@@ -59,7 +59,7 @@ use parking_lot::{Condvar, Mutex, RwLock};
 
 use self::check::Checks;
 use self::error::Failure;
-use self::format::{Folder, Memtable, SeqNo};
+use self::format::{Folder, Memtable, Reach, SeqNo};
 use self::journal::Operation;
 use self::list::Listing;
 use self::lookups::{Lookups, Readers};
@@ -331,8 +331,8 @@ impl Shared {
         let begun = Instant::now();
         let value = match (self.pending.get(key, view), version) {
             (Some(value), _) => value,
-            (None, Some(version)) => version.get(key, view)?,
-            (None, None) => self.views.version().get(key, view)?,
+            (None, Some(version)) => version.get(key, view, Reach::Files)?,
+            (None, None) => self.views.version().get(key, view, Reach::Files)?,
         };
         self.lookups.add(begun.elapsed());
         Ok(value)
@@ -392,7 +392,11 @@ impl StateStore for LsmStore {
     }
 
     fn view(&self) -> Arc<dyn StateView> {
-        Arc::new(LsmView::of(&self.shared))
+        Arc::new(LsmView::of(&self.shared, Reach::Files))
+    }
+
+    fn cached_view(&self) -> Option<Arc<dyn StateView>> {
+        Some(Arc::new(LsmView::of(&self.shared, Reach::Cache)))
     }
 
     fn write_over(&self, ranges: &[KeyRange], batch: Batch) -> Result<(), StoreError> {

@@ -4,6 +4,7 @@
 
 mod archive;
 mod builder;
+mod cached;
 mod memtable;
 mod table;
 
@@ -12,6 +13,7 @@ use lsm_tree::{InternalValue, ValueType};
 
 pub(super) use self::archive::manifest;
 pub(super) use self::builder::{BLOCK_BYTES, Builder, Style};
+pub(super) use self::cached::Reach;
 pub(super) use self::memtable::Memtable;
 pub(super) use self::table::{Folder, Health, Listed, Probe, Table};
 use crate::state::StoreError;

@@ -20,6 +20,8 @@ pub(super) struct Newest<'a> {
     pub(super) versions: u64,
     /// The same, where large entries count as several.
     pub(super) work: u64,
+    /// It fails after passing this many more entries.
+    pub(super) budget: u64,
 }
 
 /// A source with its next entry. The greatest has the next key.
@@ -37,6 +39,7 @@ impl<'a> Newest<'a> {
             is_backward,
             versions: 0,
             work: 0,
+            budget: u64::MAX,
         }
     }
 
@@ -59,6 +62,7 @@ impl<'a> Newest<'a> {
                 Some(next) => std::mem::replace(&mut head.entry, next),
                 None => PeekMut::pop(head).entry,
             };
+            self.budget = self.budget.checked_sub(1).ok_or(StoreError::WouldWait)?;
             self.versions += 1;
             self.work += 1 + entry.bytes() / ENTRY_BYTES;
             let rank = |it: &Entry| (it.seqno, it.value.is_some());

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::Shared;
 use super::drops::{Drops, Keys, shared};
+use super::format::Reach;
 use super::newest::Newest;
 use crate::keys::{KeyRange, overlap};
 use crate::state::{Batch, StoreError};
@@ -51,7 +52,10 @@ impl Shared {
             return None;
         }
         let mut found = Vec::new();
-        for entry in Newest::new(version.sources(&keys, u64::MAX, false).0, false) {
+        for entry in Newest::new(
+            version.sources(&keys, u64::MAX, false, Reach::Files).0,
+            false,
+        ) {
             let entry = entry.ok()?;
             if entry.is_void() {
                 continue;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::Shared;
 use super::drops::Keys;
-use super::format::{self, SeqNo};
+use super::format::{self, Reach, SeqNo};
 use super::newest::Newest;
 use super::shortcuts::{Piece, after};
 use super::version::Version;
@@ -20,6 +20,8 @@ use crate::state::{Scan, StateView, StoreError};
 const WRITE_TIMEOUT: Duration = Duration::from_millis(5);
 /// A scan offers its core after this much [work](Newest::work), because that reads the clock.
 const GIVE_WAY_EVERY: u64 = 8;
+/// A scan of a cached view passes at most this many entries.
+const MOST_CACHED_ENTRIES: u64 = 512;
 
 type Entry = (Bytes, Bytes);
 
@@ -27,6 +29,7 @@ pub(super) struct LsmView {
     shared: Arc<Shared>,
     version: Arc<Version>,
     seqno: SeqNo,
+    reach: Reach,
 }
 
 impl Drop for LsmView {
@@ -36,12 +39,13 @@ impl Drop for LsmView {
 }
 
 impl LsmView {
-    pub(super) fn of(shared: &Arc<Shared>) -> Self {
+    pub(super) fn of(shared: &Arc<Shared>, reach: Reach) -> Self {
         let (shared, (version, seqno)) = (Arc::clone(shared), shared.views.open());
         Self {
             shared,
             version,
             seqno,
+            reach,
         }
     }
 
@@ -53,7 +57,9 @@ impl LsmView {
     ) -> (Vec<format::Entries<'static>>, u64, Keys) {
         self.shared.move_pending_in(&range);
         let keys = range.start.into()..range.end.into();
-        let (sources, seeks) = self.version.sources(&keys, self.seqno, is_backward);
+        let (sources, seeks) = self
+            .version
+            .sources(&keys, self.seqno, is_backward, self.reach);
         (sources, seeks, keys)
     }
 
@@ -80,6 +86,7 @@ impl LsmView {
             later: open.collect(),
             is_backward,
             last: None,
+            budget: (self.reach == Reach::Cache).then_some(MOST_CACHED_ENTRIES),
             long_step: shared.options.long_step,
             shared: Arc::clone(shared),
         });
@@ -95,6 +102,11 @@ impl LsmView {
 
 impl StateView for LsmView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        // It says nothing about the disk, so it does not count as a look-up.
+        if self.reach == Reach::Cache {
+            let pending = self.shared.pending.get(key, self.seqno);
+            return pending.map_or_else(|| self.version.get(key, self.seqno, self.reach), Ok);
+        }
         let version = Some(&*self.version).filter(|_| !mutant!(ViewReadsLatestVersion));
         self.shared.look_up(key, self.seqno, version)
     }
@@ -170,6 +182,8 @@ struct Pieces {
     is_backward: bool,
     /// The last key from the current piece.
     last: Option<Bytes>,
+    /// Only for a cached view: the entries that it may still pass.
+    budget: Option<u64>,
     /// Doubles whenever a long step gave no gap.
     long_step: u64,
     shared: Arc<Shared>,
@@ -183,7 +197,18 @@ impl Pieces {
             Some(Open::Key(entry)) => return entry.take().transpose(),
             None => return Ok(None),
         };
+        live.entries.budget = self.budget.unwrap_or(u64::MAX);
         let next = live.step()?;
+        if let Some(budget) = &mut self.budget {
+            *budget = live.entries.budget;
+            // Learning a shortcut waits for the writer, so a plain view must repeat a long step.
+            let is_long = live.wasted.max(live.entries.versions) >= self.long_step;
+            return if is_long {
+                Err(StoreError::WouldWait)
+            } else {
+                Ok(next)
+            };
+        }
         let key = next.as_ref().map(|(key, _)| key.clone());
         if live.wasted >= self.long_step {
             let passed = between(
@@ -243,7 +268,7 @@ impl Shared {
         let Some(watch) = self.shortcuts.write().watch(range) else {
             return false;
         };
-        let view = LsmView::of(self);
+        let view = LsmView::of(self, Reach::Files);
         drop(between_batches);
         let seqno = view.seqno;
         let mut live = Live::new(view.sources(range.clone(), false).0, false);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::drops::{Drops, Keys, common, overlapping};
-use super::format::{Entries, Entry, Memtable, Probe, SeqNo, Table, directed};
+use super::format::{Entries, Entry, Memtable, Probe, Reach, SeqNo, Table, directed};
 use crate::keys::{Marker, contains};
 use crate::state::StoreError;
 
@@ -107,11 +107,16 @@ impl Version {
             && self.visible(table, &table.keys).is_empty()
     }
 
-    pub(super) fn get(&self, key: &[u8], view: SeqNo) -> Result<Option<Bytes>, StoreError> {
+    pub(super) fn get(
+        &self,
+        key: &[u8],
+        view: SeqNo,
+        reach: Reach,
+    ) -> Result<Option<Bytes>, StoreError> {
         if let Some(entry) = self.in_memtables(key, view) {
             return Ok(entry.value.filter(|_| !self.drops.hides(key, entry.seqno)));
         }
-        let probe = Probe::new(key);
+        let probe = Probe::within(key, reach);
         let mut found = self.in_runs(&self.tree.runs, probe)?;
         for Hole { table, .. } in self.tree.holes_at(key).filter(|_| !mutant!(HoleNotAsked)) {
             if found
@@ -157,6 +162,7 @@ impl Version {
         keys: &Keys,
         view: SeqNo,
         is_backward: bool,
+        reach: Reach,
     ) -> (Vec<Entries<'static>>, u64) {
         let mut sources: Vec<Entries<'static>> = Vec::with_capacity(self.tree.runs.len() + 2);
         let drops = Some(&self.drops).filter(|it| it.overlap(keys));
@@ -170,9 +176,10 @@ impl Version {
             })));
         }
         let partition = Marker::of_range(&keys.start, &keys.end);
+        let probe = |key| Probe::within(key, reach);
         let probes = partition
             .as_ref()
-            .map(|(marker, bare)| (Probe::new(marker.key()), bare.map(Probe::new)));
+            .map(|(marker, bare)| (probe(marker.key()), bare.map(probe)));
         let mut seeks = 0;
         for (number, run) in self.tree.runs.iter().enumerate() {
             // If several tables overlap a partition, each of them has a key of it.
@@ -180,9 +187,9 @@ impl Version {
                 ([], _) => continue,
                 ([table], Some((marker, bare))) if table.lacks_partition(marker, bare) => continue,
                 ([table], _) if drops.is_none() => {
-                    Box::new(Arc::clone(table).range(keys.clone(), is_backward))
+                    Arc::clone(table).entries(keys.clone(), is_backward, reach)
                 }
-                (tables, _) => self.visible_entries(tables, keys, is_backward),
+                (tables, _) => self.visible_entries(tables, keys, is_backward, reach),
             });
             seeks += u64::from(number >= self.tree.levels);
         }
@@ -190,7 +197,7 @@ impl Version {
             for part in self.visible(&hole.table, &common(&hole.keys, keys)) {
                 // This entry delays the read until the scan reaches the hole.
                 let edge = Entry::void(if is_backward { &part.end } else { &part.start }.clone());
-                let entries = Arc::clone(&hole.table).range(part, is_backward);
+                let entries = Arc::clone(&hole.table).entries(part, is_backward, reach);
                 sources.push(Box::new(std::iter::once(Ok(edge)).chain(entries)));
             }
         }
@@ -202,6 +209,7 @@ impl Version {
         tables: &[Arc<Table>],
         keys: &Keys,
         is_backward: bool,
+        reach: Reach,
     ) -> Entries<'static> {
         let parts = tables.iter().flat_map(|table| {
             let parts = self.visible(table, keys).into_iter();
@@ -209,6 +217,6 @@ impl Version {
         });
         let parts: Vec<_> = parts.collect();
         let parts = directed(parts.into_iter(), is_backward);
-        Box::new(parts.flat_map(move |(table, part)| table.range(part, is_backward)))
+        Box::new(parts.flat_map(move |(table, part)| table.entries(part, is_backward, reach)))
     }
 }

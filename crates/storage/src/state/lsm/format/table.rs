@@ -4,7 +4,8 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Release;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::{Relaxed, Release};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -17,6 +18,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::builder::MARKED;
+use super::cached::{Cached, Cursor, Reach};
 use super::{Entries, Entry, SeqNo, archive, directed, guard};
 use crate::Fault;
 use crate::keys::contains;
@@ -33,6 +35,8 @@ pub(crate) struct Folder {
     cache: Arc<Cache>,
     descriptors: Arc<DescriptorTable>,
     metrics: Arc<Metrics>,
+    /// The hits that `metrics` lacks: those of [`Reach::Cache`].
+    hits: Arc<AtomicU64>,
 }
 
 /// What the list says of a table.
@@ -65,6 +69,7 @@ pub(crate) struct Table {
     /// See [`Builder`](super::Builder).
     is_marked: bool,
     alarm: Arc<Alarm>,
+    cached: Cached,
     inner: lsm_tree::Table,
 }
 
@@ -73,12 +78,17 @@ pub(crate) struct Table {
 pub(crate) struct Probe<'a> {
     pub(crate) key: &'a [u8],
     hash: u64,
+    reach: Reach,
 }
 
 impl<'a> Probe<'a> {
     pub(crate) fn new(key: &'a [u8]) -> Self {
+        Self::within(key, Reach::Files)
+    }
+
+    pub(crate) fn within(key: &'a [u8], reach: Reach) -> Self {
         let hash = Bloom::get_hash(key);
-        Self { key, hash }
+        Self { key, hash, reach }
     }
 }
 
@@ -90,6 +100,7 @@ impl Folder {
             cache: Arc::new(Cache::with_capacity_bytes(options.cache_bytes)),
             descriptors: Arc::new(DescriptorTable::new(options.open_files)),
             metrics: Arc::default(),
+            hits: Arc::default(),
         }
     }
 
@@ -99,8 +110,8 @@ impl Folder {
 
     /// How many blocks came from the cache, and how many from files.
     pub(crate) fn block_reads(&self) -> (u64, u64) {
-        let hits = self.metrics.block_load_cached_count();
-        (hits as u64, self.metrics.block_load_io_count() as u64)
+        let hits = self.metrics.block_load_cached_count() as u64 + self.hits.load(Relaxed);
+        (hits, self.metrics.block_load_io_count() as u64)
     }
 
     pub(crate) fn open(&self, listed: Listed) -> Result<Arc<Table>, StoreError> {
@@ -148,6 +159,7 @@ impl Folder {
             is_marked: guard(|| is_marked(&inner)).unwrap_or(false)
                 || mutant!(UnmarkedTableSkipped),
             alarm: Arc::clone(&self.alarm),
+            cached: Cached::new(inner.clone(), Arc::clone(&self.hits)),
             inner,
         }))
     }
@@ -188,7 +200,9 @@ impl Table {
     /// What it keeps in memory.
     pub(crate) fn pinned_bytes(&self) -> u64 {
         let top = self.inner.regions.filter_tli.map_or(0, |it| it.size());
-        (self.inner.pinned_block_index_size() + self.inner.pinned_filter_size()) as u64
+        (self.inner.pinned_block_index_size()
+            + self.inner.pinned_filter_size()
+            + self.cached.pinned_bytes()) as u64
             + u64::from(top)
     }
 
@@ -206,12 +220,12 @@ impl Table {
     /// A failed get may stop a replica. So until its rewrite, a table with a bad block in its filter
     /// or its index is searched without them.
     pub(crate) fn get(self: &Arc<Self>, probe: Probe<'_>) -> Result<Option<Entry>, StoreError> {
-        let Probe { key, hash } = probe;
+        let key = probe.key;
         let is_in_hole = || match &*self.health.lock() {
             Health::Damaged(holes) => holes.iter().any(|it| contains(it, key)),
             _ => false,
         };
-        match self.read(|| self.inner.get(key, SeqNo::MAX, hash)) {
+        match self.stored(probe) {
             Err(StoreError::Damaged(_)) if !is_in_hole() => {}
             found => return Ok(found?.and_then(unless_marker)),
         }
@@ -230,18 +244,46 @@ impl Table {
 
     /// Whether it surely has no entry of a partition. `bare` is the key without a sort key.
     pub(crate) fn lacks_partition(&self, marker: Probe<'_>, bare: Option<Probe<'_>>) -> bool {
-        let lacks = |Probe { key, hash }| {
-            let may_have = self.read(|| match &self.inner.pinned_filter_block {
-                Some(filter) => filter.maybe_contains_hash(hash),
+        let lacks = |probe: Probe<'_>| {
+            let may_have = match &self.inner.pinned_filter_block {
+                Some(filter) => self.read(|| filter.maybe_contains_hash(probe.hash)),
                 // The crate asks a filter in blocks only as part of a get.
-                None => Ok(self.inner.get(key, SeqNo::MAX, hash)?.is_some()),
-            });
+                None => self.stored(probe).map(|it| it.is_some()),
+            };
             !may_have.unwrap_or(!mutant!(UnreadableMarkerSkips))
         };
         self.is_marked
             && (*marker.key < *self.keys.end || mutant!(LastPartitionSkipped))
             && lacks(marker)
             && bare.is_none_or(lacks)
+    }
+
+    fn stored(&self, probe: Probe<'_>) -> Result<Option<InternalValue>, StoreError> {
+        if probe.reach == Reach::Cache {
+            return self.cached.get(probe.key, probe.hash);
+        }
+        self.cached.prepare();
+        self.read(|| self.inner.get(probe.key, SeqNo::MAX, probe.hash))
+    }
+
+    /// [`Self::range`] for a scan of a view.
+    pub(crate) fn entries(
+        self: Arc<Self>,
+        keys: Keys,
+        is_backward: bool,
+        reach: Reach,
+    ) -> Entries<'static> {
+        if reach == Reach::Files {
+            self.cached.prepare();
+            return Box::new(self.range(keys, is_backward));
+        }
+        let mut cursor = Cursor::default();
+        let next = move || {
+            self.cached
+                .next(&mut cursor, &keys, is_backward)
+                .transpose()
+        };
+        Box::new(std::iter::from_fn(next).filter_map(|it| it.map(unless_marker).transpose()))
     }
 
     /// The entries of a range. After an error it goes on with the next block.
