@@ -1,7 +1,7 @@
 //! Measures the round trip to a data node.
 //!
 //! An operation's time includes replication, and an average grows with the load. So this times a
-//! probe, and keeps the least recent time. Distances only make requests quicker: safety never
+//! probe, and keeps the shortest recent time. Distances only make requests quicker: safety never
 //! depends on them.
 
 use std::collections::VecDeque;

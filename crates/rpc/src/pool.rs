@@ -166,7 +166,7 @@ impl ConnectionPool {
             .all(|it| it.is_suspect)
     }
 
-    /// The least recent round trip to a node. `None` without a connection, and in its first moments.
+    /// The shortest recent round trip to a node. `None` without a connection, and in its first moments.
     pub fn round_trip(&self, node: NodeId) -> Option<Duration> {
         self.connections
             .load()

@@ -7,7 +7,7 @@
 //! |---|---|---|
 //! | lost watches | the client does not restore a watch after a reconnect, and no watch reports the changes made during the outage | every [`Watch`] is set again, and then reports [`Change::Everything`](coordination::Change) |
 //! | a silent server | after a silent connection, the client may try the same server first | it waits for a server for 1/5 of the session timeout, so two waits leave time for the others |
-//! | a distant server | the client chooses its server at random | a new session with a distant server competes with eight more, and the nearest stays |
+//! | a distant server | the client chooses its server at random | a new session with a distant server competes with up to 16 more, and the nearest stays |
 //! | late writes | a write whose connection was lost, or that was queued during an outage, may be applied after the reconnect | such a write returns [`Error::ConnectionLoss`], whose contract allows this; writes that decide anything are conditional |
 //! | late expiry | the client reports the end of a session after 7/5 of the timeout, but the server ends it after one timeout | [`SessionState::Disconnected`] is reported when the connection was silent for 1/5 of the timeout, and means "stop acting" |
 //!
