@@ -253,7 +253,7 @@ impl ReplicaReaders {
             Some(Replica::Serving(..)) if !even_if_behind && !ages_hold => Ok(behind(Index(0))),
             Some(Replica::Serving(reader, _)) => {
                 self.shared.eventual_reads.fetch_add(1, Ordering::Relaxed);
-                match reader.get_cached(key) {
+                match reader.get_at_once(key) {
                     Some(item) => item.map(Response::Item).map_err(|error| unreadable(&error)),
                     None => return EventualRead::NeedsDisk(reader),
                 }

@@ -145,12 +145,27 @@ impl ReadHandle {
         }
     }
 
-    /// The same if the item is in memory, and otherwise `None`. Never waits for the disk.
+    /// The same if it is a recent item, and otherwise `None`. Never waits for the disk.
     pub fn get_cached(&self, key: &Key) -> Option<Result<Option<VersionedValue>, ReadError>> {
         let Shared { store, shard, .. } = &*self.shared;
         let generation = self.shared.generation.load(Ordering::Acquire);
         let stored = store.get_cached(&keys::item(*shard, generation, key))?;
         Some(self.value(&stored))
+    }
+
+    /// Like [`Self::get_cached`], but it searches all of the store's memory, and so can tell that a
+    /// key is absent.
+    pub fn get_at_once(&self, key: &Key) -> Option<Result<Option<VersionedValue>, ReadError>> {
+        let Shared { store, shard, .. } = &*self.shared;
+        let generation = self.shared.generation.load(Ordering::Acquire);
+        if let Some(stored) = store
+            .get_at_once(&keys::item(*shard, generation, key))
+            .ok()?
+        {
+            return Some(self.value(&stored));
+        }
+        let current = current_generation(&*store.cached_view()?, *shard).ok()??;
+        (current == generation || mutant!(OldGenerationRead)).then_some(Ok(None))
     }
 
     /// See [`StateStore::has_slow_reads`].

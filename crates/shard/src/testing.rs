@@ -92,3 +92,19 @@ pub fn search(vector: &[f32]) -> Search {
         max_bytes: 1 << 20,
     }
 }
+
+/// A query for all items of a partition key.
+pub fn query(partition: &str) -> model::Scan {
+    let key = Bytes::copy_from_slice(partition.as_bytes());
+    let sort = (std::ops::Bound::Unbounded, std::ops::Bound::Unbounded);
+    model::Scan {
+        hashes: model::HashRange::ALL,
+        partition: Some(model::Partition { key, sort }),
+        backward: false,
+        after: None,
+        limit: u32::MAX,
+        max_bytes: model::limits::MAX_PAGE_BYTES as u32,
+        filter: None,
+        select: model::Select::All,
+    }
+}

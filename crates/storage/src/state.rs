@@ -66,10 +66,15 @@ pub trait StateStore: Send + Sync + 'static {
         self.get(key)
     }
 
-    /// The value of a key if it is in memory. Never waits. After `None`, only
+    /// The value of a key if it is a recent item. Never waits. After `None`, only
     /// [`get`](StateStore::get) can tell whether the key exists.
     fn get_cached(&self, _key: &[u8]) -> Option<Bytes> {
         None
+    }
+
+    /// Like [`get_and_cache`](StateStore::get_and_cache), but fails instead of waiting for the disk.
+    fn get_at_once(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        self.get_cached(key).map(Some).ok_or(StoreError::WouldWait)
     }
 
     /// Whether look-ups wait for the disk so often that [`read_ahead`](StateStore::read_ahead) pays.

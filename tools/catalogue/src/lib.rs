@@ -1081,6 +1081,18 @@ catalogue! {
         needs: "routers that don't know the leader, or know a deposed one",
         caught_by: Soak("compaction"),
     }
+    ConsistentQuerySkipsWorker "consistent-query-skips-worker" {
+        mistake: "The thread that receives a consistent query answers it, as it does an eventual one.",
+        violates: "linearizability",
+        needs: "a consistent query at a follower or a deposed leader",
+        caught_by: Test("datanode"),
+    }
+    OldReplicaAnswersQuery "old-replica-answers-query" {
+        mistake: "A replica that is behind, or was paused, answers an eventual query.",
+        violates: "eventual reads go to a current replica if there is one",
+        needs: "a query at a replica that is cut off",
+        caught_by: Test("datanode"),
+    }
     DeposedLeaderDenies "deposed-leader-denies" {
         mistake: "A leader that steps down says of the writes in its log that they certainly won't be applied.",
         violates: "what was reported as not applied is seen",
@@ -1913,6 +1925,12 @@ catalogue! {
         mistake: "The state store seals a memtable without the pending operations of its journal.",
         violates: "a crash keeps all that was persisted",
         needs: "a restart soon after a flush",
+        caught_by: Test("storage"),
+    }
+    UncachedBlockSkipped "uncached-block-skipped" {
+        mistake: "A scan from memory goes on after a block that is not in the cache.",
+        violates: "a page has all items of its range",
+        needs: "a query whose blocks are cached only in part",
         caught_by: Test("storage"),
     }
     StaleReadFillsCache "stale-read-fills-cache" {

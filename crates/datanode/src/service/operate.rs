@@ -630,6 +630,15 @@ mod tests {
             key: model::Key::new("key".into()).unwrap(),
             consistency: Consistency::Any,
         };
+        reads(&read, count)
+    }
+
+    fn query(consistency: Consistency) -> OperationBatch {
+        let scan = Box::new(shard::testing::query("key"));
+        reads(&Read::Scan { scan, consistency }, 1)
+    }
+
+    fn reads(read: &Read, count: u64) -> OperationBatch {
         let get = |correlation| internal::Operation {
             correlation,
             table: 1,
@@ -640,6 +649,56 @@ mod tests {
             operations: (0..count).map(get).collect(),
             cancelled: Vec::new(),
         }
+    }
+
+    #[tokio::test]
+    async fn a_query_skips_the_worker_only_if_the_replica_is_recent_enough() {
+        use crate::worker::DataAge::{Behind, Current};
+        let behind = Behind { applied: Index(0) };
+        for (consistency, age, holds_until, is_answered) in [
+            (Consistency::Eventual, Current, u64::MAX, true),
+            (Consistency::Eventual, Current, 0, false),
+            (Consistency::Eventual, behind, u64::MAX, false),
+            (Consistency::Any, behind, 0, true),
+            (Consistency::Strong, Current, u64::MAX, false),
+        ] {
+            let (intake, mut results) = reading(Arc::new(storage::state::MemoryStore::new()));
+            intake.readers.set_age(ShardId::new(1, 0), age);
+            intake.readers.ages_hold_until(holds_until);
+            intake.take_directly(query(consistency));
+            let answer = results
+                .try_recv()
+                .ok()
+                .map(|it| convert::answer(it.kind).unwrap());
+            assert_eq!(
+                answer,
+                is_answered.then(|| Response::Page(model::Page::default()))
+            );
+        }
+    }
+
+    #[cfg(feature = "mutants")]
+    #[test]
+    fn the_mutants_are_noticed() {
+        use mutants::{Mutant, is_noticed};
+        let test = a_query_skips_the_worker_only_if_the_replica_is_recent_enough;
+        assert!(is_noticed(Mutant("ConsistentQuerySkipsWorker"), test));
+        assert!(is_noticed(Mutant("OldReplicaAnswersQuery"), test));
+    }
+
+    #[test]
+    fn a_cold_query_waits_for_another_thread_and_counts_against_the_nodes_limit() {
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        let runtime = builder.max_blocking_threads(1).build().unwrap();
+        let (release, held) = std::sync::mpsc::channel::<()>();
+        runtime.spawn_blocking(move || held.recv());
+        let (intake, mut results) =
+            runtime.block_on(async { reading(Arc::new(SlowStore::default())) });
+        intake.take_directly(query(Consistency::Any));
+        assert!(results.is_empty() && intake.admission.in_flight() == 1);
+        drop(release);
+        let answer = convert::answer(results.blocking_recv().unwrap().kind);
+        assert!(matches!(answer, Ok(Response::Page(_))));
     }
 
     #[tokio::test]

@@ -35,6 +35,16 @@ fn get_item(bencher: Bencher<'_, '_>) {
 }
 
 #[divan::bench(sample_size = 20)]
+fn query(bencher: Bencher<'_, '_>) {
+    let query = json!({
+        "TableName": "things",
+        "KeyConditionExpression": "pk = :key",
+        "ExpressionAttributeValues": {":key": {"S": "k0"}},
+    });
+    measure(bencher, "Query", &query);
+}
+
+#[divan::bench(sample_size = 20)]
 fn put_item(bencher: Bencher<'_, '_>) {
     measure(bencher, "PutItem", &put());
 }

@@ -105,6 +105,10 @@ impl StateStore for ColdStore {
         Arc::new(ColdView(self.inner.view(), Arc::clone(&self.seen)))
     }
 
+    fn cached_view(&self) -> Option<Arc<dyn StateView>> {
+        self.inner.cached_view()
+    }
+
     fn stats(&self) -> StoreStats {
         self.inner.stats()
     }

@@ -121,6 +121,32 @@ fn a_page_of_a_local_index_reads_its_items_in_chunks() {
         assert_eq!(ahead.iter().map(Vec::len).collect::<Vec<_>>(), chunks);
         assert_eq!(missed.iter().filter(|it| keys::is_item(it)).count(), misses);
     }
+    // Reading ahead waits for the disk.
+    cold.set_slow(true);
+    let reader = machine.reader();
+    let (source, all) = (
+        IndexSource::Local {
+            number: 0,
+            whole_items: true,
+        },
+        super::reads::scan(HashRange::ALL),
+    );
+    let (entry, _) = reader
+        .items()
+        .unwrap()
+        .index_page(source, &all)
+        .unwrap()
+        .items
+        .remove(0);
+    let mut scan = Box::new(testing::query(""));
+    scan.partition.as_mut().unwrap().key = entry.partition;
+    cold.cool();
+    let small = reader.small_page(&model::Read::IndexScan {
+        source,
+        scan,
+        consistency: model::Consistency::Any,
+    });
+    assert!(small.unwrap().count > 0 && cold.cool().0.is_empty());
 }
 
 #[test]

@@ -91,6 +91,7 @@ fn a_reader_that_only_misses_does_not_take_a_removed_generation_for_an_empty_sha
     let reader = follower.machine.reader();
     leader.send_snapshot(&follower.store);
     clean_generations(&follower.store, SHARD).unwrap();
+    assert!(reader.get_at_once(&key("both")).is_none());
     assert_eq!(
         reader.get(&key("both")).unwrap(),
         Some(VersionedValue {
@@ -99,6 +100,7 @@ fn a_reader_that_only_misses_does_not_take_a_removed_generation_for_an_empty_sha
         })
     );
     assert_eq!(reader.get(&key("never")).unwrap(), None);
+    assert!(matches!(reader.get_at_once(&key("never")), Some(Ok(None))));
 }
 
 #[test]
@@ -273,6 +275,42 @@ fn a_page_ends_with_the_item_that_reaches_its_size_with_or_without_values() {
         assert_eq!(pages[0].bytes, 4 * (8 + 2 + 300_000));
         let value = &pages[0].items[0].1.value;
         assert_eq!(value.is_empty(), keys_only);
+    }
+}
+
+#[test]
+fn a_small_page_is_the_whole_answer_or_none() {
+    let mut replica = Replica::new();
+    for (name, count, bytes) in [("many", 200, 10), ("large", 2, 30_000)] {
+        for number in 0..count {
+            let item = EncodedItem::of_binary(&[("value", &vec![0; bytes])]).into_bytes();
+            let mut write = write(name, Action::Put(item), Condition::Always);
+            write.key.sort = vec![number].into();
+            let request = request(NOW, bytes as u64 + u64::from(number));
+            replica.one(Command::Write { request, write });
+        }
+    }
+    let reader = replica.machine.reader();
+    for (name, limit, operations, is_small) in [
+        (Some("absent"), u32::MAX, 0, true),
+        (Some("many"), 100, 3, true),
+        (Some("many"), 100, 40, false),
+        (Some("many"), u32::MAX, 0, false),
+        (Some("large"), 1, 0, true),
+        (Some("large"), 2, 0, false),
+        (None, 1, 0, false),
+    ] {
+        let exists = items::Op::Exists(items::Path::attribute("value"));
+        let scan = Box::new(Scan {
+            partition: name.and_then(|it| testing::query(it).partition),
+            limit,
+            filter: Some(items::Program(vec![exists; operations])),
+            ..scan(HashRange::ALL)
+        });
+        let expected = is_small.then(|| reader.items().unwrap().page(&scan).unwrap());
+        let consistency = model::Consistency::Eventual;
+        let found = reader.small_page(&model::Read::Scan { scan, consistency });
+        assert_eq!(found, expected, "{name:?} {limit} {operations}");
     }
 }
 

@@ -327,20 +327,21 @@ impl Shared {
         key: &[u8],
         view: SeqNo,
         version: Option<&Version>,
+        reach: Reach,
     ) -> Result<Option<Bytes>, StoreError> {
         let begun = Instant::now();
         let value = match (self.pending.get(key, view), version) {
             (Some(value), _) => value,
-            (None, Some(version)) => version.get(key, view, Reach::Files)?,
-            (None, None) => self.views.version().get(key, view, Reach::Files)?,
+            (None, Some(version)) => version.get(key, view, reach)?,
+            (None, None) => self.views.version().get(key, view, reach)?,
         };
         self.lookups.add(begun.elapsed());
         Ok(value)
     }
 
-    fn get_and_cache(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+    fn get_and_cache(&self, key: &[u8], reach: Reach) -> Result<Option<Bytes>, StoreError> {
         self.recent
-            .get_or_fill(key, || self.look_up(key, SeqNo::MAX, None))
+            .get_or_fill(key, || self.look_up(key, SeqNo::MAX, None, reach))
     }
 }
 
@@ -348,12 +349,16 @@ impl StateStore for LsmStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         match self.shared.recent.get(key) {
             Some(value) => Ok(Some(value)),
-            None => self.shared.look_up(key, SeqNo::MAX, None),
+            None => self.shared.look_up(key, SeqNo::MAX, None, Reach::Files),
         }
     }
 
     fn get_and_cache(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.shared.get_and_cache(key)
+        self.shared.get_and_cache(key, Reach::Files)
+    }
+
+    fn get_at_once(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        self.shared.get_and_cache(key, Reach::Cache)
     }
 
     fn get_cached(&self, key: &[u8]) -> Option<Bytes> {
@@ -369,7 +374,7 @@ impl StateStore for LsmStore {
         keys.retain(|key| !shared.recent.has(key));
         self.readers
             .read(keys, shared.options.cache_bytes / 2, move |key| {
-                let value = shared.get_and_cache(key).ok().flatten();
+                let value = shared.get_and_cache(key, Reach::Files).ok().flatten();
                 // Absent keys share the blocks of filters.
                 value.map_or(0, |it| it.len() as u64) + u64::from(format::BLOCK_BYTES / 4)
             });

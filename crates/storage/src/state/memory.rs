@@ -344,6 +344,10 @@ impl StateStore for MemoryStore {
         self.get(key).ok()?
     }
 
+    fn get_at_once(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        self.get(key)
+    }
+
     fn write_all(&self, batches: Vec<Batch>) -> Result<(), StoreError> {
         self.inner.write().write(&[], batches)
     }

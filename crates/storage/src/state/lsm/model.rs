@@ -263,6 +263,8 @@ impl World {
             least_memtable_bytes: 1 << 10,
             most_memtable_bytes: self.random.random_range(1..12) << 10,
             most_table_bytes: 16 << 10,
+            // A cache would hide the bad blocks.
+            cache_bytes: if self.has_bad_disk { 0 } else { 1 << 20 },
             least_drop_bytes: self.random.random_range(0..2) * 8000,
             ..stepped()
         };
@@ -291,7 +293,31 @@ impl World {
         }
     }
 
+    /// Each read fails or is right. A plain one then fills the cache.
+    fn read_from_memory(&mut self) {
+        let (key, ranges) = (self.key(), [self.range(), self.query()]);
+        let (store, view) = (self.store(), self.store().cached_view().unwrap());
+        let misses = store.activity().block_misses;
+        for found in [view.get(&key), store.get_at_once(&key)].iter().flatten() {
+            assert!(found.as_ref() == self.now().get(&key), "a get is wrong");
+        }
+        for range in &ranges {
+            let had = self.now().clone().into_iter();
+            let mut expected: Vec<_> = had.filter(|it| keys::contains(range, &it.0)).collect();
+            for scan in [view.scan(range), view.scan_back(range)] {
+                let mut rest = expected.iter();
+                let ended =
+                    { scan }.try_for_each(|it| it.map(|it| assert!(rest.next() == Some(&it))));
+                assert!(ended.is_err() || rest.next().is_none(), "a scan ends early");
+                expected.reverse();
+            }
+        }
+        assert_eq!(store.activity().block_misses, misses);
+        store.view().scan(&ranges[0]).for_each(drop);
+    }
+
     fn read(&mut self) {
+        self.read_from_memory();
         self.views.push((self.store().view(), self.now().clone()));
         let (view, had) = self.views[self.random.random_range(0..self.views.len())].clone();
         self.views.retain(|_| self.random.random_ratio(4, 5));
@@ -411,6 +437,7 @@ fn the_model_notices_each_broken_rule() {
         Mutant("NumbersIgnoreList"),
         Mutant("RewriteTrustsMemtable"),
         Mutant("TableRemovedUnderScan"),
+        Mutant("UncachedBlockSkipped"),
         Mutant("UnmarkedTableSkipped"),
         Mutant("UnreadableMarkerSkips"),
         Mutant("ViewReadsLatestVersion"),

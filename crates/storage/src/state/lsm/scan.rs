@@ -108,7 +108,7 @@ impl StateView for LsmView {
             return pending.map_or_else(|| self.version.get(key, self.seqno, self.reach), Ok);
         }
         let version = Some(&*self.version).filter(|_| !mutant!(ViewReadsLatestVersion));
-        self.shared.look_up(key, self.seqno, version)
+        self.shared.look_up(key, self.seqno, version, self.reach)
     }
 
     fn scan(&self, range: &KeyRange) -> Scan {

@@ -77,3 +77,62 @@ fn a_query_for_a_whole_key_ends_at_its_newest_entry() {
         assert_eq!(cost(&store, &ordered, 3, &Included(sort)), [2, 0]);
     }
 }
+
+#[test]
+fn a_repeated_read_needs_no_file_in_any_level() {
+    let ordered = Ordered::items(ShardId::new(1, 0), 1);
+    let (store, dir) = prepare(&ordered, &"sort".into());
+    drop(store);
+    let options = crate::state::LsmOptions {
+        cache_bytes: 64 << 20,
+        ..stepped()
+    };
+    let store = LsmStore::stepped(dir.path(), &options).unwrap();
+    let (plain, cached) = (store.view(), store.cached_view().unwrap());
+    let assert_warms_up = |read: &dyn Fn(&dyn StateView) -> Result<Vec<Bytes>, StoreError>| {
+        // An attempt asks only for the tops of the first table that lacks them.
+        let mut attempts = (0..=RUNS).map(|_| (read(&*cached), read(&*plain).unwrap()));
+        let (found, expected) = attempts.find(|it| it.0.is_ok()).unwrap();
+        assert!(found.unwrap() == expected);
+    };
+    let assert_scans_warm_up = |range: KeyRange| {
+        assert_warms_up(&|view| view.scan(&range).map(|it| Ok(it?.0)).collect());
+        assert_warms_up(&|view| view.scan_back(&range).map(|it| Ok(it?.0)).collect());
+    };
+    for (run, number) in (0..=RUNS).flat_map(|run| (0..PARTITIONS).map(move |it| (run, it))) {
+        let (key, sort) = (vec![run, number].into(), (Unbounded, Unbounded));
+        let range = ordered.partition(&Partition { key, sort });
+        let key = [&range.start[..], b"sort"].concat();
+        assert_scans_warm_up(range);
+        assert_warms_up(&|view| view.get(&key).map(Vec::from_iter));
+    }
+    for hashes in model::HashRange::divide(3) {
+        assert_scans_warm_up(ordered.hashes(hashes));
+    }
+}
+
+#[test]
+fn a_cached_view_leaves_many_deleted_keys_to_a_plain_one_and_then_uses_its_shortcut() {
+    let dir = quick_dir();
+    let options = crate::state::LsmOptions {
+        long_step: 100,
+        ..stepped()
+    };
+    let store = LsmStore::stepped(dir.path(), &options).unwrap();
+    // Short steps give no shortcut, but add up.
+    for (prefix, count, live_every, learns) in [(1, 150_u16, 1000, true), (2, 600, 50, false)] {
+        let mut batch = Batch::new();
+        for number in 0..count {
+            let key = [&[prefix][..], &number.to_be_bytes()].concat();
+            batch.insert(key.into(), (number % live_every == 0).then(Bytes::new));
+        }
+        store.write(batch).unwrap();
+        let passes = |view: Arc<dyn StateView>| {
+            view.scan(&(vec![prefix]..vec![prefix + 1]))
+                .all(|it| it.is_ok())
+        };
+        assert!(!passes(store.cached_view().unwrap()));
+        assert!(passes(store.view()));
+        assert_eq!(passes(store.cached_view().unwrap()), learns);
+    }
+}
