@@ -47,6 +47,8 @@ class Flood(NamedTuple):
     # For the tables of items.py: the number of items, and the size of each. A read fails if it returns less.
     items: int = 0
     item_bytes: int = 300
+    # For orders, whose template is in `bodies`: a read fails unless it returns exactly so many.
+    answer_items: int = 0
 
     def __str__(self) -> str:
         return f"{self.kind} of {self.clients} clients"

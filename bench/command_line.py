@@ -49,7 +49,7 @@ def add_server_options(parser: argparse.ArgumentParser) -> None:
         "--directory", type=Path, default=tempfile.gettempdir(), metavar="DIR",
         help="the parent of the servers' temporary data; use a disk, so that syncs have their real cost",
     )
-    parser.add_argument("--minidynamo", default=BUILT, metavar="FILE", help="the binary (default: builds one)")
+    parser.add_argument("--minidynamo", default=BUILT, metavar="FILE", help="the binary (default: profile dist)")
 
 
 def apply_server_options(options: argparse.Namespace) -> None:

@@ -6,6 +6,9 @@ from compare_ratios import MAIN_WORKS, WORKS, Point
 from compare_report import Json
 from svg import LEFT, WIDTH, Axis, document, line, rectangle, text
 
+# The colour and the label of each system.
+Legend = dict[str, tuple[str, str]]
+
 TOP, PANEL_HEIGHT, PANEL_WIDTH, BAR = 124, 230, 364, 28
 BOTTOM = TOP + PANEL_HEIGHT
 DARK, LIGHT = "#2f6fba", "#8fb4dc"
@@ -29,16 +32,23 @@ def short(value: float) -> str:
     return f"{round(value, 1 if value < 10 else 0):g}"
 
 
-def bars(groups: dict[str, list[Json]], quantity: str, left: float) -> list[str]:
+def legend(systems: Legend) -> list[str]:
+    parts = []
+    for number, (colour, label) in enumerate(systems.values()):
+        parts += [rectangle(16 + 260 * number, 64, 12, 12, colour), text(34 + 260 * number, 75, label)]
+    return parts
+
+
+def bars(groups: dict[str, list[Json]], quantity: str, left: float, width: float, systems: Legend) -> list[str]:
     axis = Axis(max(row[quantity]["max"] for rows in groups.values() for row in rows), TOP, PANEL_HEIGHT)
-    parts = axis.grid(PANELS[quantity], left=left, right=left + PANEL_WIDTH)
+    parts = axis.grid(PANELS[quantity], left=left, right=left + width)
     for number, (work, rows) in enumerate(groups.items()):
-        middle = left + PANEL_WIDTH * (number + 0.5) / len(groups)
-        parts.append(text(middle, BOTTOM + 18, WORKS[work], "small", "middle"))
+        middle = left + width * (number + 0.5) / len(groups)
+        parts.append(text(middle, BOTTOM + 18, work, "small", "middle"))
         for place, row in enumerate(rows):
             x = middle + BAR * (place - (len(rows) - 1) / 2)
             top, low, high = (axis.y(row[quantity][it]) for it in ("median", "min", "max"))
-            parts.append(rectangle(x - BAR / 2 + 1, top, BAR - 2, BOTTOM - top, LEGEND[row["system"]][0]))
+            parts.append(rectangle(x - BAR / 2 + 1, top, BAR - 2, BOTTOM - top, systems[row["system"]][0]))
             parts.append(line("range", (x, low), (x, high)))
             parts.append(text(x, high - 5, short(row[quantity]["median"]), "small", "middle"))
     return parts
@@ -59,11 +69,10 @@ def draw(result: Json) -> str:
     conditions, measured = result["conditions"], {it["name"]: it["systems"] for it in result["points"]}
     shown = {work: [it for it in measured.get(str(Point(work)), []) if it["system"] in LEGEND] for work in MAIN_WORKS}
     parts, height = [], 80
-    if groups := {work: rows for work, rows in shown.items() if rows}:
-        for number, (colour, label) in enumerate(LEGEND.values()):
-            parts += [rectangle(16 + 260 * number, 64, 12, 12, colour), text(34 + 260 * number, 75, label)]
+    if groups := {WORKS[work]: rows for work, rows in shown.items() if rows}:
+        parts += legend(LEGEND)
         for number, quantity in enumerate(PANELS):
-            parts += bars(groups, quantity, LEFT + number * WIDTH / 2)
+            parts += bars(groups, quantity, LEFT + number * WIDTH / 2, PANEL_WIDTH, LEGEND)
         height = BOTTOM + 56
     if headlines := [it for it in result["ratios"] if it["headline"]]:
         parts += ratio_bars(headlines, height, conditions["many_items"])

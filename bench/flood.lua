@@ -143,6 +143,37 @@ local function indexed_put()
   return on_table(fields:format(nth_key(number), group, group, group, ("0"):rep(230), math.random(1e14)))
 end
 
+-- The kinds "order …" expand a template, as orders.py does.
+local PAGE, NOTE_BYTES, order = 20, 300, nil
+local PLACEHOLDERS = {
+  customer = function()
+    order = (order + 1) % items
+    return order % (items / PAGE)
+  end,
+  order = function() return order end,
+  depot = function() return order % (items / PAGE / 2) end,
+  cents = function() return math.random(1e4, 1e5 - 1) end,
+  random = function() return math.random(1e8, 1e9 - 1) end,
+  note = function()
+    local from = math.random(#letters - NOTE_BYTES)
+    return letters:sub(from, from + NOTE_BYTES - 1)
+  end,
+}
+
+local function placeholder(name) return PLACEHOLDERS[name]() end
+
+local function expanded()
+  order = any_number()
+  return (prepared[1]:gsub("%$(%l+)", placeholder))
+end
+
+-- Each order has one nested attribute `zip`, and no key has it.
+local function orders_in(body)
+  local count, at = -1, 0
+  repeat count, at = count + 1, body:find('zip":', at + 1, true) until not at
+  return count
+end
+
 -- Each has its operation, what makes a body, and optionally the number of items that an answer must have.
 local KINDS = {
   ["item get_item"] = { "GetItem", on_any_key(""), 1 },
@@ -240,7 +271,8 @@ function init(arguments)
     local name, value = argument:match("^(.-)=(.*)$")
     settings[name] = value
   end
-  local rate, kind = tonumber(settings.rate), KINDS[settings.kind]
+  local rate, kind = tonumber(settings.rate), KINDS[settings.kind] or { assert(settings.kind:match("^order (.+)")), expanded }
+  local answer_items = tonumber(settings.answer_items)
   if rate > 0 then delay = schedule(rate) end
   make_body, table_name = kind[2], settings.table
   items, item_bytes = tonumber(settings.items), tonumber(settings.item_bytes)
@@ -250,6 +282,10 @@ function init(arguments)
   if kind[1] == "BatchWriteItem" then
     response = function(status, _, body)
       if status == 200 and body:find("PutRequest", 1, true) then incomplete = incomplete + 1 end
+    end
+  elseif answer_items > 0 then
+    response = function(status, _, body)
+      if status == 200 and orders_in(body) ~= answer_items then incomplete = incomplete + 1 end
     end
   elseif kind[3] and item_bytes > 0 then
     response = function(status, _, body)

@@ -19,8 +19,8 @@ from processes import wait_until
 from protocol import Endpoint, Key, headers, signed
 
 
-def record(flood: Flood) -> tuple[list[tuple[str, Any]], Served]:
-    """Floods a server that answers `{}`. Returns each request's operation and body."""
+def record(flood: Flood, answer: bytes = b"{}") -> tuple[list[tuple[str, Any]], Served]:
+    """Floods a server that always gives this answer. Returns each request's operation and body."""
     requests = []
 
     class Handler(BaseHTTPRequestHandler):
@@ -33,7 +33,7 @@ def record(flood: Flood) -> tuple[list[tuple[str, Any]], Served]:
         def do_POST(self) -> None:
             body = json.loads(self.rfile.read(int(self.headers["content-length"])))
             requests.append((self.headers["x-amz-target"].split(".")[1], body))
-            self.wfile.write(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n{}")
+            self.wfile.write(b"HTTP/1.1 200 OK\r\ncontent-length: %d\r\n\r\n%s" % (len(answer), answer))
 
     with HTTPServer(("127.0.0.1", 0), Handler) as server:
         threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
