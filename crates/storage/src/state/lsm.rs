@@ -2,7 +2,7 @@
 //!
 //! A batch goes to the journal and to the *memtable*, a sorted map in memory. A full memtable is
 //! *flushed* to compressed *tables*, and *merges* bring those down through the tree's levels. One
-//! file, the *list*, names the tables. The crate `lsm-tree` supplies the memtable and the format of
+//! file, the *list*, names the tables. The crate `lsm-tree` supplies the format of
 //! tables, through the module `format`.
 //!
 //! | thread | module | work |
@@ -161,7 +161,7 @@ impl LsmStore {
     fn without_threads(dir: &Path, options: &LsmOptions, free: Gauge) -> Result<Self, StoreError> {
         let lock = directory::lock(dir)?;
         let (folder, list, tree) = directory::open(dir, options)?;
-        let (active, mut drops) = (Memtable::default(), list.drops);
+        let (active, mut drops) = (Memtable::new(options.shares(0).memtable), list.drops);
         let (listed_drop, mut bytes, mut removals) = (drops.last, 0, 0);
         let apply = |seqno, operation| {
             if Some(seqno) <= list.flushed {

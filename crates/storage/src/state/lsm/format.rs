@@ -1,10 +1,11 @@
-//! Memtables and the files of tables, from the crate `lsm-tree`.
+//! Memtables, and the files of tables from the crate `lsm-tree`.
 //!
 //! Only this module uses the crate. It calls undocumented parts, so the version is pinned exactly.
 
 mod archive;
 mod builder;
 mod cached;
+mod key;
 mod memtable;
 mod table;
 
@@ -14,6 +15,7 @@ use lsm_tree::{InternalValue, ValueType};
 pub(super) use self::archive::manifest;
 pub(super) use self::builder::{BLOCK_BYTES, Builder, Style};
 pub(super) use self::cached::Reach;
+pub(super) use self::key::MapKey;
 pub(super) use self::memtable::Memtable;
 pub(super) use self::table::{Folder, Health, Listed, Probe, Table};
 use crate::state::StoreError;

@@ -24,7 +24,7 @@ use bytes::Bytes;
 use parking_lot::{RwLock, RwLockUpgradableReadGuard};
 
 use super::Shared;
-use super::format::SeqNo;
+use super::format::{MapKey, SeqNo};
 use crate::keys::KeyRange;
 use crate::state::Batch;
 
@@ -33,7 +33,7 @@ const SLICE_PART: usize = 8;
 
 /// The last operation on each key. It is newer than all that the tree has of this key.
 #[derive(Default)]
-pub(super) struct Pending(RwLock<BTreeMap<Bytes, Operation>>);
+pub(super) struct Pending(RwLock<BTreeMap<MapKey, Operation>>);
 
 struct Operation {
     seqno: SeqNo,
@@ -47,8 +47,9 @@ impl Pending {
     /// The operation on a key, if it is pending and the view sees it. `Some(None)` is a removal.
     #[allow(clippy::option_option, reason = "like `Batch::get`")]
     pub(super) fn get(&self, key: &[u8], view: SeqNo) -> Option<Option<Bytes>> {
+        let key = MapKey::from(Bytes::copy_from_slice(key));
         let operations = self.0.read();
-        let seen = operations.get(key).filter(|it| it.seqno < view);
+        let seen = operations.get(&key).filter(|it| it.seqno < view);
         seen.map(|it| it.value.clone())
     }
 }
@@ -66,12 +67,12 @@ impl Shared {
         let (mut operations, mut replaced) = (self.pending.0.write(), Vec::new());
         for (key, value) in batches.into_iter().flatten() {
             let operation = Operation { seqno, value };
-            match operations.entry(key) {
+            match operations.entry(key.into()) {
                 Entry::Vacant(place) => {
                     place.insert(operation);
                 }
                 Entry::Occupied(mut place) => {
-                    replaced.push((place.key().clone(), place.insert(operation)));
+                    replaced.push((place.key().bytes.clone(), place.insert(operation)));
                 }
             }
         }
@@ -136,14 +137,14 @@ impl Shared {
         for (key, it) in operations.range::<[u8], _>(bounds).take(most) {
             version
                 .active
-                .insert(it.seqno, key.clone(), it.value.clone());
+                .insert(it.seqno, key.bytes.clone(), it.value.clone());
             moved.get_or_insert((key, key)).1 = key;
         }
         let (first, last) = moved.map(|(first, last)| (first.clone(), last.clone()))?;
         RwLockUpgradableReadGuard::upgrade(operations)
             .extract_if(&first..=&last, |_, _| true)
             .for_each(drop);
-        Some(last)
+        Some(last.bytes)
     }
 }
 

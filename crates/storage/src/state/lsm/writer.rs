@@ -20,6 +20,7 @@ use parking_lot::{MutexGuard, RwLockUpgradableReadGuard};
 use super::Shared;
 use super::drops::Keys;
 use super::flush::Sealed;
+use super::format::Memtable;
 use super::journal::Journal;
 use super::plan::MOST_DUE_RUNS;
 use crate::state::{Activity, Batch, StoreError};
@@ -43,7 +44,7 @@ const MOST_SAMPLES: usize = 1024;
 
 /// What an operation takes in a memtable besides its key and value: a node of the skip list, and
 /// the counters of its two buffers.
-pub(super) const OPERATION_BYTES: u64 = 176;
+pub(super) const OPERATION_BYTES: u64 = 200;
 /// The journal is synced in parts of this size, so that the log never waits for a long sync.
 pub(super) const SYNC_BYTES: u64 = 1 << 20;
 
@@ -262,6 +263,7 @@ impl Shared {
         let next_journal = self.writer.lock().journal.number + 1;
         let next = Journal::create(&self.dir, next_journal);
         let next = next.map_err(|e| StoreError::io("creating a journal", e))?;
+        let empty = Arc::new(Memtable::new(self.shares().memtable));
         let _one_by_one = self.syncing.lock();
         let mut writer = self.writer.lock();
         let file = self.write_out(&mut writer)?;
@@ -276,8 +278,9 @@ impl Shared {
             Arc::clone(&self.views.version().active),
             self.views.next() - 1,
         );
-        self.views
-            .change(None, |it| it.sealed = Some(std::mem::take(&mut it.active)));
+        self.views.change(None, |it| {
+            it.sealed = Some(std::mem::replace(&mut it.active, empty))
+        });
         self.retired
             .lock()
             .memtables

@@ -1,19 +1,68 @@
 //! A sorted map in memory, with every version of each key.
+//!
+//! Most gets ask for a key that it lacks. A Bloom filter spares them the search.
 
-use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::cmp::{Ordering, Reverse};
+use std::ops::Bound::Included;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
-use lsm_tree::InternalValue;
+use crossbeam_skiplist::{SkipMap, map};
+use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Entry, SeqNo, directed};
+use super::{Entry, MapKey, SeqNo, directed};
 use crate::state::lsm::drops::Keys;
 
+/// The filter has one word for this much of the memtable's memory. That is at most ten entries.
+const BYTES_PER_WORD: u64 = 2 << 10;
+/// More than an entry takes in a table besides its key and value.
+const ENTRY_BYTES: u64 = 80;
+
 pub(crate) struct Memtable {
-    inner: lsm_tree::Memtable,
+    entries: SkipMap<Place, Option<Bytes>>,
+    /// The locks that show an entry to readers also show its bits.
+    filter: Vec<AtomicU64>,
     key_bytes: AtomicU64,
+    bytes: AtomicU64,
+}
+
+/// Sorts by key, and then the newest first. See [`MapKey`] for the order of the fields.
+#[derive(PartialEq, Eq)]
+#[repr(C)]
+struct Place {
+    seqno: Reverse<SeqNo>,
+    key: MapKey,
+}
+
+impl Place {
+    fn new(key: Bytes, seqno: SeqNo) -> Self {
+        let (seqno, key) = (Reverse(seqno), key.into());
+        Self { seqno, key }
+    }
+}
+
+impl Ord for Place {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        (&self.key, &self.seqno).cmp(&(&other.key, &other.seqno))
+    }
+}
+
+impl PartialOrd for Place {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+fn entry(found: &map::Entry<'_, Place, Option<Bytes>>) -> Entry {
+    Entry {
+        key: found.key().key.bytes.clone(),
+        seqno: found.key().seqno.0,
+        value: found.value().clone(),
+    }
 }
 
 type Borrowed<'a> = Box<dyn Iterator<Item = Entry> + Send + 'a>;
@@ -28,32 +77,57 @@ self_cell::self_cell! {
 
 impl Default for Memtable {
     fn default() -> Self {
-        Self {
-            inner: lsm_tree::Memtable::new(0),
-            key_bytes: AtomicU64::default(),
-        }
+        Self::new(0)
     }
 }
 
 impl Memtable {
+    /// Beyond this much memory, its filter lets more gets pass.
+    pub(crate) fn new(expected_bytes: u64) -> Self {
+        let words = 0..=expected_bytes / BYTES_PER_WORD;
+        Self {
+            entries: SkipMap::new(),
+            filter: words.map(|_| AtomicU64::default()).collect(),
+            key_bytes: AtomicU64::default(),
+            bytes: AtomicU64::default(),
+        }
+    }
+
+    /// A key's word in the filter, and its three bits there.
+    fn bits_of(&self, key: &[u8]) -> (&AtomicU64, u64) {
+        let hash = xxh3_64(key);
+        let bit = |shift: u32| 1_u64 << ((hash >> shift) % 64);
+        let word = &self.filter[(hash >> 32) as usize % self.filter.len()];
+        (word, bit(0) | bit(6) | bit(12))
+    }
+
     pub(crate) fn insert(&self, seqno: SeqNo, key: Bytes, value: Option<Bytes>) {
+        let (word, bits) = self.bits_of(&key);
+        word.fetch_or(bits, Relaxed);
+        let bytes = key.len() + value.as_ref().map_or(0, Bytes::len);
+        self.bytes.fetch_add(bytes as u64 + ENTRY_BYTES, Relaxed);
         self.key_bytes.fetch_add(key.len() as u64, Relaxed);
-        self.inner
-            .insert(Entry { key, seqno, value }.into_internal());
+        self.entries.insert(Place::new(key, seqno), value);
     }
 
     /// The newest entry below `view`.
     pub(crate) fn get(&self, key: &[u8], view: SeqNo) -> Option<Entry> {
-        self.inner.get(key, view).map(Entry::of)
+        let (word, bits) = self.bits_of(key);
+        if word.load(Relaxed) & bits != bits {
+            return None;
+        }
+        let newest = Place::new(Bytes::copy_from_slice(key), view.checked_sub(1)?);
+        let found = self.entries.lower_bound(Included(&newest))?;
+        (found.key().key == newest.key).then(|| entry(&found))
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.inner.len()
+        self.entries.len()
     }
 
     /// More than its entries take in a table.
     pub(crate) fn bytes(&self) -> u64 {
-        self.inner.size()
+        self.bytes.load(Relaxed)
     }
 
     pub(crate) fn mean_key_bytes(&self) -> u64 {
@@ -63,7 +137,7 @@ impl Memtable {
     /// The newest entry of each key.
     pub(crate) fn newest(&self) -> impl Iterator<Item = Entry> {
         let mut last = None;
-        let entries = self.inner.iter().map(Entry::of);
+        let entries = self.entries.iter().map(|it| entry(&it));
         entries.filter(move |it| {
             last.replace(it.key.clone())
                 .is_none_or(|last| last != it.key)
@@ -76,27 +150,18 @@ impl Memtable {
         keys: &Keys,
         is_backward: bool,
     ) -> impl Iterator<Item = Entry> + use<> {
-        let before = |key: &Bytes| InternalValue::new_tombstone(key.clone(), SeqNo::MAX).key;
-        // The crate refuses an empty key.
-        let start = if keys.start.is_empty() {
-            Unbounded
-        } else {
-            Included(before(&keys.start))
-        };
-        let bounds = (start, Excluded(before(&keys.end)));
+        let before = |key: &Bytes| Place::new(key.clone(), SeqNo::MAX);
+        let bounds = before(&keys.start)..before(&keys.end);
         let mut cursor = Cursor::new(Arc::clone(self), |memtable| {
-            let entries = directed(memtable.inner.items.range(bounds), is_backward);
-            Box::new(entries.map(|it| {
-                let (key, value) = (it.key().clone(), it.value().clone());
-                Entry::of(InternalValue { key, value })
-            }))
+            let entries = directed(memtable.entries.range(bounds), is_backward);
+            Box::new(entries.map(|it| entry(&it)))
         });
         std::iter::from_fn(move || cursor.with_dependent_mut(|_, it| it.next()))
     }
 
     /// Frees it, and gives the core to waiting threads meanwhile.
     pub(crate) fn free(self) {
-        for _ in self.inner.items.into_iter().step_by(16) {
+        for _ in self.entries.into_iter().step_by(16) {
             stint::give_way();
         }
     }
