@@ -208,6 +208,12 @@ impl Scheduler {
         self.0.was_delayed.store(true, Relaxed);
     }
 
+    /// Whether the machine was full within this time, while it had clients.
+    pub fn was_full_within(&self, time: Duration) -> bool {
+        let last_full = self.0.state.lock().last_full;
+        last_full.is_some_and(|at| at.elapsed() < time)
+    }
+
     pub fn counts(&self) -> Counts {
         let state = self.0.state.lock();
         Counts {

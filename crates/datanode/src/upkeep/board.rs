@@ -44,13 +44,20 @@ pub(crate) struct Board {
     news: Mutex<BTreeMap<ShardId, watch::Sender<()>>>,
     /// For each shard and index table: the time of the oldest change that is on its way.
     oldest_millis: Mutex<BTreeMap<(ShardId, TableId), u64>>,
-    /// For each shard and index table: the position up to which the index table has confirmed.
-    sent: Mutex<BTreeMap<(ShardId, TableId), u64>>,
+    /// For each shard and index table.
+    sent: Mutex<BTreeMap<(ShardId, TableId), Sent>>,
     /// Until when shards refuse writes, on the monotonic clock.
     throttled: Mutex<BTreeMap<ShardId, u64>>,
     /// The latest of these times, so that most writes need no lock.
     throttled_until: AtomicU64,
     doubted: Mutex<BTreeSet<ShardId>>,
+}
+
+#[derive(Default)]
+struct Sent {
+    /// The position up to which the index table has confirmed.
+    position: u64,
+    asked: Arc<Notify>,
 }
 
 /// Both are behind one lock, so that writes pay nothing for watchers while there are none.
@@ -140,7 +147,12 @@ impl Board {
     }
 
     pub(super) fn set_sent(&self, shard: ShardId, index: TableId, position: u64) {
-        self.sent.lock().insert((shard, index), position);
+        self.sent.lock().entry((shard, index)).or_default().position = position;
+    }
+
+    /// Is notified when a reader finds that the index table lacks changes of the shard.
+    pub(super) fn asked(&self, shard: ShardId, index: TableId) -> Arc<Notify> {
+        Arc::clone(&self.sent.lock().entry((shard, index)).or_default().asked)
     }
 
     /// This node no longer feeds the index table.
@@ -149,12 +161,17 @@ impl Board {
         self.sent.lock().remove(&(shard, index));
     }
 
-    /// Adds what index tables have confirmed since the shard's log last recorded it.
+    /// Adds what index tables have confirmed since the shard's log last recorded it. The reader may
+    /// wait for the rest, so the feeders stop gathering.
     pub(crate) fn add_sent(&self, shard: ShardId, progress: &mut Progress) {
         let sent = self.sent.lock();
         for feed in &mut progress.feeds {
-            let confirmed = sent.get(&(shard, feed.table)).copied().unwrap_or(0);
-            feed.settled = feed.settled.max(confirmed.min(progress.last));
+            if let Some(sent) = sent.get(&(shard, feed.table)) {
+                feed.settled = feed.settled.max(sent.position.min(progress.last));
+                if feed.needs(progress.last) {
+                    sent.asked.notify_one();
+                }
+            }
         }
     }
 
@@ -207,9 +224,34 @@ pub(super) async fn wait_for_news(news: &mut watch::Receiver<()>, millis: Option
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt as _;
     use tokio::time::Instant;
 
     use super::*;
+
+    #[test]
+    fn a_reader_of_the_progress_wakes_only_the_feeders_that_are_behind() {
+        let (board, shard, table) = (Board::default(), ShardId::new(1, 0), TableId(2));
+        let feed = model::Feed {
+            table,
+            settled: 0,
+            backfill: model::Backfill::Logged(0),
+            compared_millis: 0,
+            fault: None,
+        };
+        let mut progress = Progress {
+            last: 5,
+            feeds: vec![feed],
+            ..Progress::default()
+        };
+        for (sent, is_woken) in [(4, true), (5, false)] {
+            board.set_sent(shard, table, sent);
+            board.add_sent(shard, &mut progress);
+            assert_eq!(progress.feeds[0].settled, sent);
+            let woken = board.asked(shard, table).notified().now_or_never();
+            assert_eq!(woken.is_some(), is_woken);
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_task_misses_no_news_from_before_its_wait_and_gets_none_of_other_shards() {

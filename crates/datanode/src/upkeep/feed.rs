@@ -6,6 +6,7 @@
 //! If a shard of the index was split or recovered, the round fails, and is repeated by the new rows.
 
 mod backfill;
+mod pace;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -30,7 +31,7 @@ use super::links::Links;
 
 /// The maximum number of changes in a round.
 const ROUND_CHANGES: usize = 4096;
-/// The pause after a round that had all changes. It makes rounds larger, and so cheaper.
+/// The least pause after a round that had all changes. It makes rounds larger, and so cheaper.
 const GATHER: Duration = Duration::from_millis(10);
 /// The pause while something is missing, or nothing is due.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -224,7 +225,7 @@ impl<'a> Feeder<'a> {
                 board.throttle(shard, now.monotonic_millis, millis as u64);
             }
             if self.sent() >= target {
-                sleep(GATHER).await;
+                self.gather(begun).await;
             }
         }
     }

@@ -117,7 +117,7 @@ pub(super) struct Policy<R, B> {
     of_nodes: Heard,
     all: Demand,
     period_began: Option<Instant>,
-    last_full: Option<Instant>,
+    pub(super) last_full: Option<Instant>,
     last_tick: Option<Instant>,
 }
 
