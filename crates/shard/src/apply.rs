@@ -23,6 +23,7 @@ use storage::state::{Batch, StateStore, StoreError};
 use super::command::CommandBatch;
 use super::commits::Keeping;
 use super::configured::Configured;
+use super::derived::HotRecords;
 use super::error::{Broken, damaged};
 use super::outcome::Applied;
 use super::responses::{self, Responses};
@@ -111,6 +112,7 @@ impl StateMachine {
             prepared: &mut self.prepared,
             keeping: &mut self.keeping,
             configured: &mut self.configured,
+            hot: &mut self.hot,
             lineage: &mut self.lineage,
             cause: Cause::Write,
             is_bulk: false,
@@ -192,6 +194,7 @@ pub(super) struct Step<'a> {
     pub(super) prepared: &'a mut Prepared,
     pub(super) keeping: &'a mut Option<Keeping>,
     pub(super) configured: &'a mut Option<Configured>,
+    pub(super) hot: &'a mut HotRecords,
     pub(super) lineage: &'a mut Lineage,
     /// Why items change at the moment.
     pub(super) cause: Cause,
@@ -465,12 +468,12 @@ impl Step<'_> {
     pub(super) fn write(
         &mut self,
         at: Bytes,
-        old: Option<Old>,
+        found: &Found,
         key: &Key,
         action: Action,
     ) -> Result<Lsn, Broken> {
-        let timestamp = self.timestamp_for(old, &action);
-        self.act(at, old, key, action, timestamp, self.meta.last_lsn.next())
+        let timestamp = self.timestamp_for(found.old, &action);
+        self.act(at, found, key, action, timestamp, self.meta.last_lsn.next())
     }
 
     /// The lowest timestamp that a write in this entry can have.
@@ -491,12 +494,13 @@ impl Step<'_> {
     pub(super) fn act(
         &mut self,
         at: Bytes,
-        old: Option<Old>,
+        found: &Found,
         key: &Key,
         action: Action,
         timestamp: Timestamp,
         lsn: Lsn,
     ) -> Result<Lsn, Broken> {
+        let old = found.old;
         let visible = old.and_then(|old| old.version);
         self.raise_highest(timestamp);
         match action {
@@ -507,7 +511,7 @@ impl Step<'_> {
                     lsn
                 };
                 self.meta.last_lsn = lsn;
-                self.derive(&at, key, Some(&value), timestamp)?;
+                self.derive(&at, found, key, Some(&value), timestamp)?;
                 let new = Item {
                     value: Some(value),
                     timestamp,
@@ -520,7 +524,7 @@ impl Step<'_> {
             Action::Delete => {
                 self.note_absent(timestamp);
                 if visible.is_some() {
-                    self.derive(&at, key, None, timestamp)?;
+                    self.derive(&at, found, key, None, timestamp)?;
                     self.meta.last_lsn = lsn;
                     self.meta.deletes.note(key.whole_hash(), lsn);
                 }
@@ -583,7 +587,12 @@ impl Step<'_> {
 
     /// The content of a stored key: all of it, or only the metadata, which may come from the cache.
     pub(super) fn find(&mut self, at: &[u8], whole: bool) -> Result<Found, Broken> {
-        let (old, item) = match self.known.get(at).filter(|_| !whole) {
+        let known = if whole || self.derives() {
+            None
+        } else {
+            self.known.get(at)
+        };
+        let (old, item) = match known {
             Some(old) => (Some(old), None),
             None => self
                 .load(at)?
@@ -628,7 +637,8 @@ impl Step<'_> {
         // An absent key has no summary that could become stale.
         let is_cached = !self.is_bulk || old.is_some();
         if is_cached && (now.is_some() || !mutant!(SummaryOutlivesDelete)) {
-            self.known.replace(&at, now);
+            let summary = now.filter(|_| !self.derives());
+            self.known.replace(&at, summary);
         }
         match new {
             Some((_, encoded)) => self.batch.put(at, encoded),

@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use storage::keys::Derived;
 use storage::meta::PreparedRecord;
 
-use super::apply::{APPLIED, Step};
+use super::apply::{APPLIED, Found, Step};
 use super::clock::is_ahead;
 use super::error::{Broken, damaged};
 
@@ -221,7 +221,8 @@ impl Step<'_> {
             } else {
                 Action::Put(write.entry)
             };
-            step.write(at, old, &write.key, action).map(drop)
+            step.write(at, &Found { old, item: None }, &write.key, action)
+                .map(drop)
         })?;
         if last > cursor.position {
             cursor.position = last;

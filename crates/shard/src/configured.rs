@@ -131,5 +131,5 @@ pub(super) fn decode<T: DeserializeOwned>(shard: ShardId, bytes: &Bytes) -> Resu
 }
 
 pub(super) fn encode(record: &impl Serialize) -> Bytes {
-    codec::encode_to(record, Vec::new()).into()
+    codec::encode(record)
 }

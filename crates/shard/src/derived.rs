@@ -4,6 +4,7 @@
 //! then only what its table's features need. [`upkeep`](super::upkeep) has the commands that use and
 //! trim the change log.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -13,12 +14,31 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use storage::keys::{self, Derived};
 
-use super::apply::Step;
+use super::apply::{Found, Step};
 use super::configured::{Configured, decode, encode};
 use super::error::Broken;
 
 /// What DynamoDB adds to the size of each index entry, in bytes.
 const ENTRY_OVERHEAD: u64 = 100;
+/// A shard of an index has a cursor for each shard of its table, so their memory needs a limit.
+const MOST_HOT_RECORDS: usize = 112;
+
+/// The last written values of the small records that almost every entry replaces. They spare
+/// look-ups in the store, and never affect a result.
+#[derive(Default)]
+pub(super) struct HotRecords(HashMap<Derived, Option<Bytes>>);
+
+impl HotRecords {
+    fn note(&mut self, record: &Derived, value: Option<&Bytes>) {
+        if matches!(
+            record,
+            Derived::Progress | Derived::Archiving | Derived::Cursor(_)
+        ) && (self.0.len() < MOST_HOT_RECORDS || self.0.contains_key(record))
+        {
+            self.0.insert(record.clone(), value.cloned());
+        }
+    }
+}
 
 impl Configured {
     /// Whether writes must read the old item, for indexes, a stream or a backup on demand.
@@ -41,6 +61,15 @@ impl Step<'_> {
         let value = self.load(at)?.and_then(|stored| stored.item.value);
         self.work.read += value.as_ref().map_or(0, |value| value.len() as u64);
         Ok(value.map(EncodedItem::from_bytes))
+    }
+
+    /// The same without a second look-up, if `found` has the answer. It counts the same work.
+    fn visible_in(&mut self, at: &[u8], found: &Found) -> Result<Option<EncodedItem>, Broken> {
+        if found.old.is_some() && found.item.is_none() {
+            return self.visible(at);
+        }
+        self.work.read += found.value().map_or(0, |value| value.len() as u64);
+        Ok(found.value().cloned().map(EncodedItem::from_bytes))
     }
 
     /// Why the table's indexes don't allow a write, whose result is `action`.
@@ -85,6 +114,7 @@ impl Step<'_> {
     pub(super) fn derive(
         &mut self,
         at: &[u8],
+        found: &Found,
         key: &Key,
         new: Option<&Bytes>,
         timestamp: Timestamp,
@@ -94,7 +124,11 @@ impl Step<'_> {
             return Ok(());
         }
         // A continuous archive needs only the new item.
-        let old = if derives { self.visible(at)? } else { None };
+        let old = if derives {
+            self.visible_in(at, found)?
+        } else {
+            None
+        };
         let new = new.cloned().map(EncodedItem::from_bytes);
         if derives && old == new && !mutant!(UnchangedItemLogged) {
             return Ok(());
@@ -215,7 +249,10 @@ impl Step<'_> {
     }
 
     pub(super) fn encoded(&self, record: &Derived) -> Result<Option<Bytes>, Broken> {
-        self.stored(&record.encode(self.shard, self.generation))
+        match self.hot.0.get(record) {
+            Some(value) => Ok(value.clone()),
+            None => self.stored(&record.encode(self.shard, self.generation)),
+        }
     }
 
     pub(super) fn record<T: DeserializeOwned>(
@@ -248,6 +285,7 @@ impl Step<'_> {
 
     /// Replaces a record whose present value is known.
     pub(super) fn exchange(&mut self, record: &Derived, old: Option<&[u8]>, new: Option<Bytes>) {
+        self.hot.note(record, new.as_ref());
         self.put_record(record.encode(self.shard, self.generation), old, new);
     }
 }

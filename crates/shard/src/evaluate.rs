@@ -85,7 +85,7 @@ impl Step<'_> {
             Err(reason) => return Ok(self.refused(write, &found, reason, request)),
         };
         let Some(returns) = write.returns else {
-            let version = self.write(at, found.old, &write.key, action)?;
+            let version = self.write(at, &found, &write.key, action)?;
             // Remembered even if there was nothing to delete, so that a late duplicate does not
             // delete a newer value.
             self.window.remember(request, Remembered::Applied(version));
@@ -100,7 +100,7 @@ impl Step<'_> {
         let size = |item: &Option<EncodedItem>| item.as_ref().map_or(0, EncodedItem::size);
         let bytes = size(&old).max(size(&new)) as u32;
         let image = image(returns, &write.action, old, new).map(EncodedItem::into_bytes);
-        let version = self.write(at, found.old, &write.key, action)?;
+        let version = self.write(at, &found, &write.key, action)?;
         let has_image = image.is_some();
         let response = Response::Written(Written {
             version: version.0,

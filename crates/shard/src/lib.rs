@@ -118,6 +118,7 @@ pub use window::{RequestWindow, WindowBounds};
 pub use work::Work;
 
 use commits::Keeping;
+use derived::HotRecords;
 use error::damaged;
 use responses::Responses;
 use split::SplitCopy;
@@ -143,6 +144,7 @@ pub struct StateMachine {
     prepared: Prepared,
     keeping: Option<Keeping>,
     configured: Option<Configured>,
+    hot: HotRecords,
     lineage: Lineage,
     copy: Option<Box<SplitCopy>>,
     reader: ReadHandle,
@@ -205,6 +207,7 @@ impl StateMachine {
         let machine = Self {
             lineage: Lineage::load(&*view, shard, generation)?,
             copy: None,
+            hot: HotRecords::default(),
             keeping: Keeping::load(&*view, shard, generation)?,
             configured: Configured::load(&*view, shard, generation)?,
             store,
@@ -244,6 +247,9 @@ impl StateMachine {
             self.lineage = Lineage::load(&*view, self.shard, generation)?;
         }
         self.copy = None;
+        if !mutant!(RecordsOutliveSnapshot) {
+            self.hot = HotRecords::default();
+        }
         if !mutant!(CodesOutliveSnapshot) {
             self.watch.take();
         }

@@ -10,6 +10,7 @@
 //! | an item with a value and without an intent | when it is written; all changes go through one function |
 //! | the same item | until it is replaced by anything else |
 //! | items that were only looked up, absent keys, items with intents, new items of bulk work | never |
+//! | items of a table whose writes read the old item anyway, as for an index | never |
 //!
 //! The state machines of one applier share the cache. An entry is visible only to the state machine
 //! that wrote it, and no longer after its state was replaced by a snapshot. This works because each

@@ -149,7 +149,7 @@ impl Step<'_> {
             let timestamp = shared.unwrap_or_else(|| self.timestamp_for(found.old, &action));
             self.act(
                 at,
-                found.old,
+                &found,
                 &key,
                 action,
                 timestamp,
@@ -368,7 +368,11 @@ impl Step<'_> {
         };
         if decision == Decision::Committed {
             let timestamp = self.timestamp_of_commit(intent.timestamp, old.old);
-            self.act(at, Some(old.old), key, intent.action, timestamp, lsn)?;
+            let found = Found {
+                old: Some(old.old),
+                item: Some(old.item),
+            };
+            self.act(at, &found, key, intent.action, timestamp, lsn)?;
         } else {
             let stays = old.item.value.is_some() || mutant!(CancelLeavesPlaceholder);
             let new = stays.then(|| Item {

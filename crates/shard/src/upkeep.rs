@@ -407,9 +407,9 @@ impl Step<'_> {
             }
             let at = keys::item(self.shard, self.generation, key);
             let found = self.find(&at, true)?;
-            let item = found.item.filter(|item| item.intent.is_none());
+            let item = found.item.as_ref().filter(|item| item.intent.is_none());
             let item = item
-                .and_then(|item| item.value)
+                .and_then(|item| item.value.clone())
                 .map(EncodedItem::from_bytes);
             let is_expired = |item: EncodedItem| {
                 let expiry = expires_at(&item, attribute, before_seconds);
@@ -417,7 +417,7 @@ impl Step<'_> {
             };
             if item.is_some_and(is_expired) {
                 self.cause = Cause::Expiry;
-                self.write(at, found.old, key, Action::Delete)?;
+                self.write(at, &found, key, Action::Delete)?;
                 self.cause = Cause::Write;
             }
         }

@@ -1460,6 +1460,12 @@ catalogue! {
         needs: "a replica of an index that needs a snapshot",
         caught_by: Soak("indexes"),
     }
+    RecordsOutliveSnapshot "records-outlive-snapshot" {
+        mistake: "A replica keeps its cached cursors and progress when it installs a snapshot.",
+        violates: "replicas are equal",
+        needs: "writes to an index before and after a snapshot",
+        caught_by: Test("shard"),
+    }
     ResetAgesChanges "reset-ages-changes" {
         mistake: "Changes count as old because a leader that is behind has set the shard's clock back.",
         violates: "a stream has exactly the changes of the items",

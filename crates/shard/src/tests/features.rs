@@ -494,6 +494,29 @@ fn expiry_deletes_only_what_has_expired_when_the_command_is_applied() {
 }
 
 #[test]
+pub(super) fn cursors_continue_from_a_snapshot() {
+    // More sources than a replica caches.
+    let advance = |replica: &mut Replica, last| {
+        let index = |source| Upkeep::Index {
+            source,
+            writes: Vec::new(),
+            last,
+        };
+        replica.step((0..200).map(index).map(Command::from).collect())
+    };
+    let (mut leader, mut follower) = (Replica::new(), Replica::new());
+    advance(&mut follower, 1);
+    advance(&mut leader, 1);
+    let cursors = advance(&mut leader, 3);
+    leader.send_snapshot(&follower.store);
+    follower.machine.reload().unwrap();
+    for replica in [&mut leader, &mut follower] {
+        assert_eq!(advance(replica, 2), cursors);
+        replica.check();
+    }
+}
+
+#[test]
 pub(super) fn a_shard_refuses_a_bad_vector_also_after_it_has_loaded_its_state() {
     let mut features = global();
     let index = &mut features.global[0].index;

@@ -46,6 +46,10 @@ fn each_of_these_tests_fails_with_its_mutant() {
             splits::only_the_upper_child_leaves_the_source_of_its_parent,
         ),
         (
+            Mutant("RecordsOutliveSnapshot"),
+            super::features::cursors_continue_from_a_snapshot,
+        ),
+        (
             Mutant("CodesOutliveSnapshot"),
             super::searches::a_snapshot_ends_the_codes,
         ),
