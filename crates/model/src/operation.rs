@@ -631,7 +631,12 @@ impl Read {
         }
     }
 
-    /// The keys that it looks up at once. None for a page, which another thread reads later.
+    /// The work that an applier spends on it, in look-ups. A query counts as a typical small page.
+    pub fn look_ups(&self) -> usize {
+        self.as_query().map_or(self.keys().count().max(1), |_| 8)
+    }
+
+    /// The keys that it looks up at once. None for a page.
     pub fn keys(&self) -> impl Iterator<Item = &Key> {
         let (one, several) = match self {
             Self::Get { key, .. } => (Some(key), &[][..]),

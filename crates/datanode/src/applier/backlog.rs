@@ -21,8 +21,6 @@ const ROUND: usize = 192 << 10;
 const LIGHT: usize = ROUND / 16;
 /// The weight of one command or one look-up, besides its bytes.
 const OPERATION: usize = 512;
-/// The weight of a query, whose page the applier reads if it is small.
-const QUERY: usize = 12 * OPERATION;
 
 /// The first jobs of some shards.
 pub(super) type Round = Vec<VecDeque<ApplyJob>>;
@@ -142,10 +140,7 @@ fn entry_weight(entry: &Entry) -> usize {
 }
 
 fn read_weight(read: &Read) -> usize {
-    match read.as_query() {
-        Some(_) => QUERY,
-        None => OPERATION * read.keys().count().max(1),
-    }
+    OPERATION * read.look_ups()
 }
 
 /// Leaves a job its first entries or reads, until they weigh enough. Returns a job for the others.

@@ -67,7 +67,7 @@ impl Work<Vec<ApplyJob>> for Apply {
                 return true;
             };
             reads.iter().any(|(read, _)| {
-                count += read.keys().count().max(1);
+                count += read.look_ups();
                 count > READS_AT_ONCE || self.applier.needs_disk(*shard, read)
             })
         })
