@@ -159,20 +159,8 @@ impl Database {
         pass: Pass,
     ) -> Result<(Response, Place), Error> {
         let routes = self.directory.latest(table);
-        let (operations, mut begun) = (std::slice::from_ref(&operation), None);
-        if let Some((shard, row)) = routes.shard_of(hash) {
-            let (nodes, place) = (&self.data_nodes, (shard, &row.nodes[..]));
-            let mut firsts = nodes
-                .try_first(place, operations, pass.needs(), pass.deadline())
-                .await;
-            match firsts.pop() {
-                Some(First::Answered(it)) => return Ok((it, Place::new(routes.clone(), row))),
-                Some(First::Open(it)) => begun = it,
-                None => {}
-            }
-        }
-        let answer = self.follow(routes, begun, by_hash(hash, &operation), pass);
-        Box::pin(answer).await?.ok_or_else(gone)
+        let answer = self.follow(routes, None, by_hash(hash, &operation), pass);
+        answer.await?.ok_or_else(gone)
     }
 
     /// Sends what `choose` returns, unless that has `begun`. Lets it choose again after each split.
