@@ -276,10 +276,9 @@ impl ReplicaReaders {
         let ages_hold = now_millis < self.shared.ages_until.load(Ordering::Relaxed);
         let is_recent_enough = match read.consistency() {
             Consistency::Strong => mutant!(ConsistentQuerySkipsWorker),
-            Consistency::Eventual => {
+            Consistency::Eventual | Consistency::Any => {
                 *age == DataAge::Current && ages_hold || mutant!(OldReplicaAnswersQuery)
             }
-            Consistency::Any => true,
         };
         (is_recent_enough && !reader.sealed() && reader.retired().is_none()).then(|| reader.clone())
     }

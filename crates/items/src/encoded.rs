@@ -176,7 +176,7 @@ impl EncodedItem {
         Some(Self::finish(out, size))
     }
 
-    /// An item of these attributes, whose names must be in ascending order.
+    /// An item of these attributes, whose names must be in ascending order unless it is only printed.
     pub fn of_values<'a>(attributes: impl Iterator<Item = (&'a str, ValueRef<'a>)>) -> Self {
         let (mut out, mut size) = (Self::start(0), 0);
         for (name, value) in attributes {

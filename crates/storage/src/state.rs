@@ -50,6 +50,9 @@ pub use soundness::{Finding, Soundness};
 
 use crate::keys::KeyRange;
 
+/// A scan of a [cached view](StateStore::cached_view) passes at most this many entries.
+const MOST_CACHED_ENTRIES: u64 = 512;
+
 /// An ordered map from bytes to bytes. After a crash it contains a prefix of all writes.
 ///
 /// Most methods may block on the disk, so don't call them on a thread that must not wait. All of

@@ -71,6 +71,7 @@ macro_rules! state_store_suite {
             values_of_every_size_come_back
             a_drop_removes_exactly_the_earlier_keys_of_its_ranges
             a_drop_and_its_batch_are_one_write
+            a_cached_view_gives_up_before_many_deleted_keys
             ten_thousand_deleted_keys_stay_deleted
             any_history_gives_what_a_map_gives
             reads_beside_writes_see_what_was_written

@@ -354,6 +354,9 @@ impl Intake {
             if reply.is_cancelled() {
                 return reply.fail(None, crate::worker::cancelled());
             }
+            if reply.is_crowded() {
+                return reply.fail(None, overloaded("too many answers wait to be sent"));
+            }
             let page = replica_readers::page(reader.items(), &read);
             board.damage.note_read(reader.shard(), &page);
             reply.answer(None, page);
@@ -386,10 +389,13 @@ impl Intake {
             }
             return Ok(());
         }
+        let timeout = u64::from(operation.timeout_millis).min(limits::MAX_DATA_DEADLINE_MILLIS);
         let mut shortcut = None;
         if let Operation::Read(read) = &mut decoded {
             let needs_leader = self.readers.require_backfill(shard, read);
-            if let Some(reader) = self.readers.for_query(shard, read, now) {
+            if now < arrived + timeout
+                && let Some(reader) = self.readers.for_query(shard, read, now)
+            {
                 return self.query(correlation, reader, read, bytes);
             }
             shortcut = operation.shortcut.and_then(|offered| match offered {
@@ -414,7 +420,6 @@ impl Intake {
         {
             return Err(overloaded("a global index of the table can't keep up"));
         }
-        let timeout = u64::from(operation.timeout_millis).min(limits::MAX_DATA_DEADLINE_MILLIS);
         let page_bytes = match &decoded {
             Operation::Read(read) => read.page_bytes(),
             Operation::Command(_) => 0,
@@ -642,6 +647,7 @@ mod tests {
         let get = |correlation| internal::Operation {
             correlation,
             table: 1,
+            timeout_millis: 1000,
             kind: Some(Operation::Read(read.clone()).into()),
             ..internal::Operation::default()
         };
@@ -659,7 +665,7 @@ mod tests {
             (Consistency::Eventual, Current, u64::MAX, true),
             (Consistency::Eventual, Current, 0, false),
             (Consistency::Eventual, behind, u64::MAX, false),
-            (Consistency::Any, behind, 0, true),
+            (Consistency::Any, behind, u64::MAX, false),
             (Consistency::Strong, Current, u64::MAX, false),
         ] {
             let (intake, mut results) = reading(Arc::new(storage::state::MemoryStore::new()));
@@ -694,7 +700,11 @@ mod tests {
         runtime.spawn_blocking(move || held.recv());
         let (intake, mut results) =
             runtime.block_on(async { reading(Arc::new(SlowStore::default())) });
-        intake.take_directly(query(Consistency::Any));
+        intake
+            .readers
+            .set_age(ShardId::new(1, 0), crate::worker::DataAge::Current);
+        intake.readers.ages_hold_until(u64::MAX);
+        intake.take_directly(query(Consistency::Eventual));
         assert!(results.is_empty() && intake.admission.in_flight() == 1);
         drop(release);
         let answer = convert::answer(results.blocking_recv().unwrap().kind);

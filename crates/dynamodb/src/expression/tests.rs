@@ -3,6 +3,7 @@ use items::{Encoded, EncodedItem, Kind};
 use proptest::prelude::*;
 
 use super::*;
+use crate::body::{ItemJson, to_json};
 
 mod key_condition;
 mod update;

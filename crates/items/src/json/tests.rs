@@ -8,7 +8,7 @@ use crate::{EncodedItem, Value, ValueRef, View};
 /// The reference: `serde_json` writes each scalar of the item's view.
 fn object<'a>(members: impl Iterator<Item = (&'a str, ValueRef<'a>)>, levels: usize) -> String {
     let members = members.map(|(name, it)| format!("{}:{}", json!(name), value(it, levels)));
-    format!("{{{}}}", Vec::from_iter(members).join(","))
+    format!("{{{}}}", members.collect::<Vec<_>>().join(","))
 }
 
 fn value(it: ValueRef<'_>, levels: usize) -> String {
@@ -27,7 +27,7 @@ fn value(it: ValueRef<'_>, levels: usize) -> String {
         View::Null => true.to_string(),
         View::L(all) => format!(
             "[{}]",
-            Vec::from_iter(all.map(|it| value(it, below))).join(",")
+            all.map(|it| value(it, below)).collect::<Vec<_>>().join(",")
         ),
         View::M(members) => object(members, below),
     };

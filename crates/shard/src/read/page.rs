@@ -4,6 +4,7 @@
 //! costs more than reading it. So the thread that has the request tries it first, and gives up as
 //! soon as the page needs the disk or grows large.
 
+use bytes::Bytes;
 use items::EncodedItem;
 use model::{IndexSource, Key, Page, Read, Scan, Select, VersionedValue, limits};
 use storage::keys::{self, Derived, Ordered};
@@ -67,12 +68,21 @@ impl Items {
     ) -> Result<Page, ReadError> {
         let (shard, generation) = (self.shard, self.generation);
         let ahead = room.map_or(CHUNK.min(scan.limit as usize), |_| 0);
-        let mut read = |stored: &bytes::Bytes| {
+        // A slice keeps its whole block, which may have a large item that the page lacks.
+        let is_small = room.is_some();
+        let keep = |it: Bytes| {
+            if is_small {
+                it
+            } else {
+                Bytes::copy_from_slice(&it)
+            }
+        };
+        let mut read = |stored: Bytes| {
             if let Some(room) = &mut room {
                 let left = room.checked_sub(ITEM_BYTES + stored.len());
                 *room = left.ok_or(ReadError::TooLarge)?;
             }
-            Ok::<_, ReadError>(visible(shard, stored)?)
+            Ok::<_, ReadError>(visible(shard, &keep(stored))?)
         };
         let IndexSource::Local {
             number,
@@ -82,8 +92,8 @@ impl Items {
             let entries = self.scan(&Ordered::items(shard, generation), scan);
             let items = entries.map(|entry| {
                 let (key, stored) = entry?;
-                let key = keys::item_key(&key).map_err(|error| damaged(shard, &error))?;
-                Ok((key, read(&stored)?))
+                let key = keys::item_key(&keep(key)).map_err(|error| damaged(shard, &error))?;
+                Ok((key, read(stored)?))
             });
             return fill(scan, scan.limit, items);
         };
@@ -110,7 +120,7 @@ impl Items {
             let (entry, at) = found?;
             let stored = self.view.get(&at)?;
             let stored = stored.ok_or_else(|| damaged(shard, &"an index entry has no item"))?;
-            let mut item = read(&stored)?;
+            let mut item = read(stored)?;
             if let (Some(item), Some(projection)) = (&mut item, &projection) {
                 let whole = EncodedItem::from_bytes(std::mem::take(&mut item.value));
                 item.value = projection.apply(&whole).into_bytes();

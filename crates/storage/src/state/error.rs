@@ -28,7 +28,7 @@ pub enum StoreError {
     /// The store is unusable since an earlier failure, which is final.
     #[error("state store: unavailable since an earlier failure: {0}")]
     Failed(String),
-    /// A read of a [cached view](super::StateStore::cached_view) needs the disk, or much time.
+    /// A read that must not wait needs the disk, or much time.
     #[error("the read needs a thread that may wait")]
     WouldWait,
 }

@@ -169,6 +169,19 @@ impl MemoryStore {
     pub fn set_full(&self, full: bool) {
         self.inner.write().full = full;
     }
+
+    fn view_within(&self, budget: u64) -> Arc<dyn StateView> {
+        let mut inner = self.inner.write();
+        let state = inner.written;
+        *inner.views.entry(state).or_default() += 1;
+        Arc::new(MemoryView {
+            inner: Arc::clone(&self.inner),
+            state,
+            budget,
+            crashes: inner.crashes,
+            ignores_holes: self.ignores_holes,
+        })
+    }
 }
 
 impl Inner {
@@ -212,7 +225,11 @@ impl Inner {
             Bound::Excluded(&range.end[..]),
         );
         self.holes.within(range, self.written).next().is_some()
-            || !range.is_empty() && !self.page(bounds, false, self.written).0.is_empty()
+            || !range.is_empty()
+                && !self
+                    .page(bounds, false, self.written, &mut { u64::MAX })
+                    .0
+                    .is_empty()
     }
 
     /// Takes out the dropped versions that no view and no crash can show any more.
@@ -301,15 +318,18 @@ impl Inner {
             .then(|| io::Error::from(io::ErrorKind::StorageFull))
     }
 
-    /// The first entries of a range, or the last ones if `back`, and whether these were all.
+    /// The first entries of a range, or the last ones if `back`, and whether these were all
+    /// that the budget has allowed it to pass.
     fn page(
         &self,
         range: (Bound<&[u8]>, Bound<&[u8]>),
         back: bool,
         state: u64,
+        budget: &mut u64,
     ) -> (Vec<(Bytes, Bytes)>, bool) {
         let mut range = self.entries.range::<[u8], _>(range);
         let entries = std::iter::from_fn(|| {
+            *budget = budget.checked_sub(1)?;
             if back {
                 range.next_back()
             } else {
@@ -373,19 +393,11 @@ impl StateStore for MemoryStore {
     }
 
     fn view(&self) -> Arc<dyn StateView> {
-        let mut inner = self.inner.write();
-        let state = inner.written;
-        *inner.views.entry(state).or_default() += 1;
-        Arc::new(MemoryView {
-            inner: Arc::clone(&self.inner),
-            state,
-            crashes: inner.crashes,
-            ignores_holes: self.ignores_holes,
-        })
+        self.view_within(u64::MAX)
     }
 
     fn cached_view(&self) -> Option<Arc<dyn StateView>> {
-        Some(self.view())
+        Some(self.view_within(super::MOST_CACHED_ENTRIES))
     }
 
     fn soundness(&self) -> Soundness {
@@ -414,6 +426,8 @@ impl StateStore for MemoryStore {
 struct MemoryView {
     inner: Arc<RwLock<Inner>>,
     state: u64,
+    /// A scan fails after passing this many entries.
+    budget: u64,
     crashes: u64,
     ignores_holes: bool,
 }
@@ -455,7 +469,7 @@ impl MemoryView {
         let mut start = Bound::Included(range.start.clone());
         let mut end = Bound::Excluded(range.end.clone());
         let mut complete = range.start >= range.end;
-        let view = self.clone();
+        let (view, mut budget) = (self.clone(), self.budget);
         let pages = std::iter::from_fn(move || {
             if complete {
                 return None;
@@ -464,15 +478,16 @@ impl MemoryView {
                 start.as_ref().map(|key| &key[..]),
                 end.as_ref().map(|key| &key[..]),
             );
-            let (page, last) = view.inner.read().page(rest, back, view.state);
+            let (page, last) = view.inner.read().page(rest, back, view.state, &mut budget);
             complete = last;
             if let Some((key, _)) = page.last() {
                 let next = if back { &mut end } else { &mut start };
                 *next = Bound::Excluded(key.to_vec());
             }
-            Some(page)
+            let error = (last && budget == 0).then_some(Err(StoreError::WouldWait));
+            Some(page.into_iter().map(Ok).chain(error))
         });
-        Box::new(pages.flatten().map(Ok))
+        Box::new(pages.flatten())
     }
 }
 

@@ -468,3 +468,23 @@ pub fn reads_beside_writes_see_what_was_written(host: &mut dyn StoreHost) {
         }
     });
 }
+
+/// It says so with an error, and does not just end.
+pub fn a_cached_view_gives_up_before_many_deleted_keys(host: &mut dyn StoreHost) {
+    let (store, mut batch) = (host.open(), Batch::new());
+    for number in 0..600 {
+        batch.delete(format!("a{number:03}"));
+    }
+    // The steps between these are short, but add up.
+    for number in 0..12 {
+        batch.put(format!("a{:03}", 50 * number), "value");
+    }
+    store.write(batch).unwrap();
+    let (view, range) = (store.cached_view().unwrap(), b"a".to_vec()..b"b".to_vec());
+    for scan in [view.scan(&range), view.scan_back(&range)] {
+        assert!(matches!(
+            scan.last(),
+            Some(Err(crate::state::StoreError::WouldWait))
+        ));
+    }
+}

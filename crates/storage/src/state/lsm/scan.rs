@@ -14,14 +14,12 @@ use super::newest::Newest;
 use super::shortcuts::{Piece, after};
 use super::version::Version;
 use crate::keys::KeyRange;
-use crate::state::{Scan, StateView, StoreError};
+use crate::state::{MOST_CACHED_ENTRIES, Scan, StateView, StoreError};
 
 /// A scan learns nothing if a write keeps it waiting for longer.
 const WRITE_TIMEOUT: Duration = Duration::from_millis(5);
 /// A scan offers its core after this much [work](Newest::work), because that reads the clock.
 const GIVE_WAY_EVERY: u64 = 8;
-/// A scan of a cached view passes at most this many entries.
-const MOST_CACHED_ENTRIES: u64 = 512;
 
 type Entry = (Bytes, Bytes);
 

@@ -279,7 +279,7 @@ impl Shared {
             self.views.next() - 1,
         );
         self.views.change(None, |it| {
-            it.sealed = Some(std::mem::replace(&mut it.active, empty))
+            it.sealed = Some(std::mem::replace(&mut it.active, empty));
         });
         self.retired
             .lock()

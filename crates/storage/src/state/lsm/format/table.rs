@@ -172,6 +172,11 @@ fn is_marked(table: &lsm_tree::Table) -> lsm_tree::Result<bool> {
     Ok(level.is_some_and(|it| *it.value == [MARKED]))
 }
 
+/// Leaves a block that can't be decoded to a read from the file, which reports it.
+fn from_cache<T>(read: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
+    guard(|| Ok(read())).unwrap_or(Err(StoreError::WouldWait))
+}
+
 fn unless_marker(stored: InternalValue) -> Option<Entry> {
     (stored.key.value_type != ValueType::WeakTombstone).then(|| Entry::of(stored))
 }
@@ -260,7 +265,7 @@ impl Table {
 
     fn stored(&self, probe: Probe<'_>) -> Result<Option<InternalValue>, StoreError> {
         if probe.reach == Reach::Cache {
-            return self.cached.get(probe.key, probe.hash);
+            return from_cache(|| self.cached.get(probe.key, probe.hash));
         }
         self.cached.prepare();
         self.read(|| self.inner.get(probe.key, SeqNo::MAX, probe.hash))
@@ -278,11 +283,8 @@ impl Table {
             return Box::new(self.range(keys, is_backward));
         }
         let mut cursor = Cursor::default();
-        let next = move || {
-            self.cached
-                .next(&mut cursor, &keys, is_backward)
-                .transpose()
-        };
+        let next =
+            move || from_cache(|| self.cached.next(&mut cursor, &keys, is_backward)).transpose();
         Box::new(std::iter::from_fn(next).filter_map(|it| it.map(unless_marker).transpose()))
     }
 

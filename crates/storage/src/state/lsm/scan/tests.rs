@@ -9,6 +9,8 @@ use crate::state::lsm::plan::{Kind, Merge};
 use crate::state::lsm::tests::{quick_dir, stepped};
 use crate::state::{Batch, LsmStore, StateStore};
 
+type Found = Result<Vec<Bytes>, StoreError>;
+
 const RUNS: u8 = 6;
 const PARTITIONS: u8 = 100;
 
@@ -89,7 +91,7 @@ fn a_repeated_read_needs_no_file_in_any_level() {
     };
     let store = LsmStore::stepped(dir.path(), &options).unwrap();
     let (plain, cached) = (store.view(), store.cached_view().unwrap());
-    let assert_warms_up = |read: &dyn Fn(&dyn StateView) -> Result<Vec<Bytes>, StoreError>| {
+    let assert_warms_up = |read: &dyn Fn(&dyn StateView) -> Found| {
         // An attempt asks only for the tops of the first table that lacks them.
         let mut attempts = (0..=RUNS).map(|_| (read(&*cached), read(&*plain).unwrap()));
         let (found, expected) = attempts.find(|it| it.0.is_ok()).unwrap();
@@ -112,27 +114,18 @@ fn a_repeated_read_needs_no_file_in_any_level() {
 }
 
 #[test]
-fn a_cached_view_leaves_many_deleted_keys_to_a_plain_one_and_then_uses_its_shortcut() {
+fn a_cached_view_leaves_a_long_step_to_a_plain_one_and_then_uses_its_shortcut() {
     let dir = quick_dir();
     let options = crate::state::LsmOptions {
         long_step: 100,
         ..stepped()
     };
     let store = LsmStore::stepped(dir.path(), &options).unwrap();
-    // Short steps give no shortcut, but add up.
-    for (prefix, count, live_every, learns) in [(1, 150_u16, 1000, true), (2, 600, 50, false)] {
-        let mut batch = Batch::new();
-        for number in 0..count {
-            let key = [&[prefix][..], &number.to_be_bytes()].concat();
-            batch.insert(key.into(), (number % live_every == 0).then(Bytes::new));
-        }
-        store.write(batch).unwrap();
-        let passes = |view: Arc<dyn StateView>| {
-            view.scan(&(vec![prefix]..vec![prefix + 1]))
-                .all(|it| it.is_ok())
-        };
-        assert!(!passes(store.cached_view().unwrap()));
-        assert!(passes(store.view()));
-        assert_eq!(passes(store.cached_view().unwrap()), learns);
-    }
+    let mut batch = Batch::new();
+    (0..150).for_each(|it| batch.delete(vec![1, it]));
+    store.write(batch).unwrap();
+    let passes = |view: Arc<dyn StateView>| view.scan(&(vec![1]..vec![2])).all(|it| it.is_ok());
+    assert!(!passes(store.cached_view().unwrap()));
+    assert!(passes(store.view()));
+    assert!(passes(store.cached_view().unwrap()));
 }
