@@ -69,11 +69,15 @@ impl KeyCondition {
     pub(crate) fn partition(&self, schema: &KeySchema) -> Result<Partition, Error> {
         self.check_length(2)?;
         let key = self.value(&schema.partition)?;
-        let (_, sort) = self.sort_keys(1, schema.sort.as_slice())?;
+        let (_, mut sort) = self.sort_keys(1, schema.sort.as_slice())?;
         for bound in [&sort.0, &sort.1] {
             if let Bound::Included(sort) | Bound::Excluded(sort) = bound {
                 key::check_lengths(&key, sort)?;
             }
+        }
+        if schema.sort.is_none() {
+            // The store reads a range of one key like a get.
+            sort = (Bound::Included(Bytes::new()), Bound::Included(Bytes::new()));
         }
         Ok(Partition { key, sort })
     }

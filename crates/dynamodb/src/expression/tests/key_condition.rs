@@ -32,6 +32,12 @@ fn partition(text: &str, schema: &KeySchema) -> Result<Partition, String> {
 }
 
 #[test]
+fn without_a_sort_key_the_range_is_one_key() {
+    let sort = partition("p = :p", &schema(None)).unwrap().sort;
+    assert_eq!(sort, (Included(Bytes::new()), Included(Bytes::new())));
+}
+
+#[test]
 fn a_key_condition_selects_a_range_of_sort_keys() {
     let key = |text: &'static str| Bytes::from_static(text.as_bytes());
     let (a, b) = (key("a"), key("b"));
