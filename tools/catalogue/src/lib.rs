@@ -651,6 +651,12 @@ catalogue! {
         needs: "a follower that gets a snapshot and is read, or leads, afterwards",
         caught_by: Ci("compaction", "confirmed-writes"),
     }
+    OldGenerationQueried "old-generation-queried" {
+        mistake: "A small page takes a removed generation of keys for an empty partition.",
+        violates: "a page has all items of its range",
+        needs: "a query while a follower installs a snapshot",
+        caught_by: Test("shard"),
+    }
     PlaceholderInPage "placeholder-in-page" {
         mistake: "A scan returns items that only a prepared transaction has written.",
         violates: "linearizability: a scan finds a value that was never written",

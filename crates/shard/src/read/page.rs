@@ -4,14 +4,18 @@
 //! costs more than reading it. So the thread that has the request tries it first, and gives up as
 //! soon as the page needs the disk or grows large.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
 use bytes::Bytes;
 use items::EncodedItem;
 use model::{IndexSource, Key, Page, Read, Scan, Select, VersionedValue, limits};
 use storage::keys::{self, Derived, Ordered};
+use storage::snapshot::current_generation;
 use storage::state::{self, StoreError};
 
 use super::items::{after_key, out_of_place, visible};
-use super::{Items, ReadHandle};
+use super::{Items, ReadHandle, Shared};
 use crate::ahead::{CHUNK, reading_ahead};
 use crate::error::{ReadError, damaged};
 
@@ -38,12 +42,28 @@ impl ReadHandle {
         if let Select::Parts(paths) = &scan.select {
             parts += paths.0.len() + paths.bytes() / ITEM_BYTES;
         }
-        let items = self
-            .shared
-            .items_in(self.shared.store.cached_view()?)
-            .ok()?;
+        let Shared {
+            store,
+            shard,
+            generation,
+            ..
+        } = &*self.shared;
+        // Read before the view, so that it is never a generation that the view has only in part.
+        let (shard, generation) = (*shard, generation.load(Ordering::Acquire));
+        let (view, store) = (store.cached_view()?, Arc::clone(store));
+        let items = Items {
+            store,
+            view,
+            shard,
+            generation,
+        };
         let room = SMALL_BYTES / (1 + parts / SMALL_PARTS);
-        items.page_within(source, scan, Some(room)).ok()
+        let page = items.page_within(source, scan, Some(room)).ok()?;
+        // A generation is removed in one write. So as for a get, only a miss needs the pointer.
+        let is_whole = page.scanned > 0
+            || current_generation(&*items.view, shard).ok()?? == generation
+            || mutant!(OldGenerationQueried);
+        is_whole.then_some(page)
     }
 }
 

@@ -154,6 +154,10 @@ fn each_of_these_tests_fails_with_its_mutant() {
             commands::the_example_in_the_documentation_holds,
         ),
         (
+            Mutant("OldGenerationQueried"),
+            reads::a_reader_that_only_misses_does_not_take_a_removed_generation_for_an_empty_shard,
+        ),
+        (
             Mutant("OldGenerationRead"),
             reads::after_a_reload_nothing_of_the_old_generation_is_read,
         ),

@@ -86,12 +86,17 @@ fn a_reader_finds_every_key_through_a_snapshot_switch_in_whatever_order_the_rest
 }
 
 #[test]
-fn a_reader_that_only_misses_does_not_take_a_removed_generation_for_an_empty_shard() {
+pub(super) fn a_reader_that_only_misses_does_not_take_a_removed_generation_for_an_empty_shard() {
     let (leader, follower) = leader_and_follower();
     let reader = follower.machine.reader();
     leader.send_snapshot(&follower.store);
     clean_generations(&follower.store, SHARD).unwrap();
     assert!(reader.get_at_once(&key("both")).is_none());
+    let (scan, consistency) = (Box::new(testing::query("both")), model::Consistency::Any);
+    assert_eq!(
+        reader.small_page(&model::Read::Scan { scan, consistency }),
+        None
+    );
     assert_eq!(
         reader.get(&key("both")).unwrap(),
         Some(VersionedValue {
