@@ -60,7 +60,7 @@ impl Writer<'_> {
 
     /// The next value. A damaged one may seem to have any number of levels, so they are limited.
     fn value(&mut self, input: &mut &[u8], levels: usize) -> Option<()> {
-        let is_true = input.starts_with(encoded::TRUE);
+        let is_true = input.first() == encoded::TRUE.first();
         let (kind, length) = read_header(input)?;
         let body = input.split_off(..length)?;
         match if levels == 0 { Kind::Null } else { kind } {
@@ -120,7 +120,11 @@ impl Writer<'_> {
     }
 
     /// The text is a slice of the item, so its chunk can end with the bytes that follow it.
-    #[inline]
+    #[allow(
+        clippy::inline_always,
+        reason = "the call costs as much as a short text"
+    )]
+    #[inline(always)]
     fn text(&mut self, text: &[u8]) -> Option<()> {
         let start = text.as_ptr().addr().wrapping_sub(self.item.as_ptr().addr());
         if let Some(chunk) = self.item.get(start..).and_then(<[u8]>::first_chunk)
@@ -134,6 +138,7 @@ impl Writer<'_> {
         self.any_text(text)
     }
 
+    #[inline(never)]
     fn any_text(&mut self, mut text: &[u8]) -> Option<()> {
         if !text.is_ascii() {
             simdutf8::basic::from_utf8(text).ok()?;

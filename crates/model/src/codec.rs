@@ -27,8 +27,8 @@ pub fn encode(value: &impl Serialize) -> Bytes {
 
 /// Appends the encoding of a value.
 pub fn encode_to(value: &impl Serialize, buffer: Vec<u8>) -> Vec<u8> {
-    // Serialising plain structs into a growing vector can't fail.
-    postcard::to_extend(value, buffer).unwrap_or_default()
+    // Serialising plain structs into a growing vector can't fail. As a writer, it copies whole slices.
+    postcard::to_io(value, buffer).unwrap_or_default()
 }
 
 /// The number of bytes that [`encode_to`] would add.

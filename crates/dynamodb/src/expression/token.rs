@@ -11,7 +11,7 @@ pub(super) struct Token<'a> {
 /// Splits an expression. Characters that have no meaning become symbols, which no rule of the
 /// grammar accepts.
 pub(super) fn split(expression: &str) -> Vec<Token<'_>> {
-    let mut tokens = Vec::new();
+    let mut tokens = Vec::with_capacity(16);
     let mut rest = expression;
     loop {
         rest = rest.trim_ascii_start();

@@ -22,6 +22,8 @@ use crate::error::{ReadError, damaged};
 /// The most entries on a page of a local index. Each needs its own read of the item, so a megabyte
 /// of small items could take longer than routers wait.
 const MAX_LOCAL_ENTRIES: u32 = 1000;
+/// The items for which a new page has room.
+const USUAL_ITEMS: usize = 24;
 
 /// The most that a small page reads. Each item counts [`ITEM_BYTES`] more than it has.
 const SMALL_BYTES: usize = 48 << 10;
@@ -174,6 +176,7 @@ fn fill(
     items: impl Iterator<Item = Result<(Key, Option<VersionedValue>), ReadError>>,
 ) -> Result<Page, ReadError> {
     let mut page = Page::default();
+    page.items.reserve(USUAL_ITEMS.min(limit as usize));
     let mut work = 0;
     for entry in items {
         let (key, item) = entry?;
