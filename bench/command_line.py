@@ -54,7 +54,7 @@ def add_server_options(parser: argparse.ArgumentParser) -> None:
 
 def apply_server_options(options: argparse.Namespace) -> None:
     if not Path(options.minidynamo).is_file():
-        sys.exit(f"{options.minidynamo} is missing: `cargo build --profile dist` makes it")
+        sys.exit(f"{options.minidynamo} is missing: run `cargo build --profile dist`, or correct --minidynamo")
     if not options.directory.is_dir():
         sys.exit(f"{options.directory} is no directory: choose another --directory")
     options.minidynamo = os.path.abspath(options.minidynamo)
