@@ -40,8 +40,10 @@ impl Level {
     pub const HOLES: Self = Self(12);
     /// Tables can have replicas in regions, which routers guard.
     pub const REGIONS: Self = Self(13);
+    /// The process can't go back to 0.4.0. Replicas with wrong content are withdrawn.
+    pub const CONTENT_CHECKS: Self = Self(14);
     /// The level of this version.
-    pub const CURRENT: Self = Self::REGIONS;
+    pub const CURRENT: Self = Self::CONTENT_CHECKS;
 }
 
 impl Default for Level {
