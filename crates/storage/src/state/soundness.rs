@@ -1,6 +1,7 @@
 //! What a store knows of damage in its files.
 
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::keys::{KeyRange, overlap};
 
@@ -25,11 +26,12 @@ pub struct Finding {
     /// The keys that it spans. Empty for a file without items, such as the list of files.
     pub keys: KeyRange,
     /// The ranges in which reads may fail. Without any, the store repairs the file by itself.
-    /// Only [`write_over`](super::StateStore::write_over) makes a hole smaller.
+    /// Only [`write_over`](super::StateStore::write_over) makes a hole smaller. All holes end
+    /// when a check finds the file right again.
     pub holes: Vec<KeyRange>,
     /// When the damage was confirmed.
     pub found_at: u64,
-    /// Since when the store does not need the damaged file.
+    /// Since when the store does not need the damaged file, or the file is right again.
     pub repaired_at: Option<u64>,
 }
 
@@ -41,6 +43,16 @@ impl Finding {
 }
 
 impl Soundness {
+    /// A number that changes when a file with keys of this range is found damaged, or is repaired.
+    /// A forgotten finding counts for all ranges. It is 0 if there was none.
+    pub fn digest_in(&self, range: &KeyRange) -> u64 {
+        let forgotten = self.found.saturating_sub(self.findings.len() as u64);
+        let own = self.findings.iter().filter(|it| overlap(&it.keys, range));
+        own.fold(forgotten, |digest, it| {
+            xxh3_64_with_seed(&[it.repaired_at.is_some().into()], digest)
+        })
+    }
+
     /// The oldest finding that has a hole in this range.
     pub fn hole_in(&self, range: &KeyRange) -> Option<&Finding> {
         self.findings.iter().find(|it| it.has_hole_in(range))

@@ -3,7 +3,7 @@
 //!
 //! | damaged | repair |
 //! |---|---|
-//! | a table | a [rewrite](super::merge::salvage). What it can't read is a [hole](super::version::Hole), until the node drops those keys |
+//! | a table | a [rewrite](super::merge::salvage). What it can't read is a [hole](Hole), until the node drops those keys or the file is right again |
 //! | the journal | a flush, because the memtable has its batches |
 //! | the list | a new list |
 
@@ -22,9 +22,10 @@ use super::findings::now;
 use super::format::{Health, Table};
 use super::list::{self, List};
 use super::merge::salvage;
+use super::version::Hole;
 use super::{Shared, journal, uncached};
 use crate::Fault;
-use crate::keys::KeyRange;
+use crate::keys::{KeyRange, overlap};
 use crate::state::{Finding, Soundness, StoreError};
 
 /// The pause before an unreadable table is tried again.
@@ -80,7 +81,7 @@ impl Shared {
             .views
             .version()
             .tree
-            .tables()
+            .needed_tables()
             .filter(is_suspect)
             .cloned()
             .collect();
@@ -111,7 +112,7 @@ impl Shared {
         let tree = Arc::clone(&self.views.version().tree);
         let rate = LEAST_RATE.max(2.0 * tree.bytes() as f64 / every.as_secs_f64());
         let pause = Duration::from_secs_f64(uncached::CHUNK_BYTES as f64 / rate);
-        let unread = tree.tables().filter(|it| it.listed.id < left);
+        let unread = tree.needed_tables().filter(|it| it.listed.id < left);
         let next = unread.max_by_key(|it| it.listed.id).cloned();
         drop(tree);
         let outcome = match &next {
@@ -136,7 +137,7 @@ impl Shared {
 
     /// Without space, the next list has them.
     pub(super) fn save_checks(&self) {
-        if let Err(Stop::Failed(error)) = self.commit(&[], |_| {}) {
+        if let Err(Stop::Failed(error)) = self.commit(&[], &[], |_| {}) {
             self.fail(error);
         }
     }
@@ -147,7 +148,13 @@ impl Shared {
             .tree
             .tables_in(&keys)
             .filter(|it| !version.visible(it, &keys).is_empty());
-        let tables: Vec<_> = needed.cloned().collect();
+        let holes = version
+            .tree
+            .holes
+            .iter()
+            .filter(|it| overlap(&it.keys, &keys));
+        let mut tables: Vec<_> = needed.chain(holes.map(|it| &it.table)).cloned().collect();
+        tables.dedup_by_key(|it| it.listed.id);
         drop(version);
         let mut damaged = Vec::from_iter(self.check_list()?);
         let (mut next, begun) = (self.next_journal_check.lock(), Instant::now());
@@ -168,7 +175,7 @@ impl Shared {
     fn examine(&self, table: &Arc<Table>, pause: Duration) -> Result<Option<String>, StoreError> {
         let (before, path) = (table.health.lock().clone(), table.path());
         if matches!(before, Health::Damaged(_)) {
-            return Ok(Some(self.name_of(path)));
+            return Ok((!self.has_recovered(table, pause)).then(|| self.name_of(path)));
         }
         let detail = match (
             self.has_checksum(path, (u64::MAX, table.listed.checksum), pause),
@@ -219,6 +226,24 @@ impl Shared {
         Ok(Some(self.name_of(path)))
     }
 
+    /// Ends the finding of a hole's file if that is right again. The file stays, and reads ask it.
+    /// A table in a run is left to its rewrite.
+    fn has_recovered(&self, table: &Arc<Table>, pause: Duration) -> bool {
+        let is_own = |it: &Hole| Arc::ptr_eq(&it.table, table);
+        let has_hole = self.views.version().tree.holes.iter().any(is_own);
+        let expected = (u64::MAX, table.listed.checksum);
+        let is_right = has_hole
+            && self
+                .has_checksum(table.path(), expected, pause)
+                .unwrap_or(false);
+        if is_right {
+            let _ = uncached::evict(table.path());
+            table.note_recovery();
+            self.save_checks();
+        }
+        is_right
+    }
+
     fn check_journal(&self, pause: Duration) -> Result<Option<String>, StoreError> {
         let (number, written) = {
             let journal = &self.writer.lock().journal;
@@ -237,12 +262,14 @@ impl Shared {
     }
 
     fn check_list(&self) -> Result<Option<String>, StoreError> {
+        let number = self.listing.lock().number;
         let (path, mut bytes) = (self.dir.join(list::NAME), Vec::new());
         let read = uncached::read(&path, u64::MAX, |chunk| {
             bytes.extend_from_slice(chunk);
             true
         });
-        let is_intact = read.map(|()| List::decode(&bytes).is_ok_and(|it| !it.is_damaged));
+        let is_intact = read
+            .map(|()| List::decode(&bytes).is_ok_and(|it| !it.is_damaged && it.number >= number));
         Ok(self
             .verdict(&path, is_intact)?
             .map(|detail| self.report(&path, detail)))

@@ -92,13 +92,14 @@ impl Shared {
     pub(super) fn remove_hidden(&self) -> Result<(), Stop> {
         let version = self.views.version();
         let has_ended = |it: &Hole| version.visible(&it.table, &it.keys).is_empty();
-        if !version.tree.tables().any(|it| version.is_hidden(it))
-            && !version.tree.holes.iter().any(has_ended)
-        {
+        let hidden = version.tree.tables().filter(|it| version.is_hidden(it));
+        let hidden: Vec<_> = hidden.cloned().collect();
+        if hidden.is_empty() && !version.tree.holes.iter().any(has_ended) {
             return Ok(());
         }
-        self.commit(&[], |tree| {
-            for run in &mut tree.runs {
+        self.commit(&hidden, &[], |tree| {
+            // A flush may have added runs since.
+            for run in tree.runs.iter_mut().take(version.tree.runs.len()) {
                 run.retain(|it| !version.is_hidden(it));
             }
         })

@@ -81,7 +81,12 @@ impl Shared {
     pub(super) fn note_repairs(&self, version: &Version) {
         let repaired = version.update(&mut self.checks.lock().soundness);
         for file in repaired {
-            tracing::info!(file = %self.dir.join(file).display(), "the state store has replaced a damaged file");
+            let file = self.dir.join(file);
+            if version.tree.holes.iter().any(|it| it.table.path() == file) {
+                tracing::info!(file = %file.display(), "a damaged file of the state store is right again");
+            } else {
+                tracing::info!(file = %file.display(), "the state store has replaced a damaged file");
+            }
         }
     }
 }
@@ -104,7 +109,7 @@ impl Version {
 
     /// Until its rewrite, a table has the holes that its check has found.
     fn holes_of(&self, finding: &Finding) -> Vec<KeyRange> {
-        let Some(table) = self.table_of(finding) else {
+        let Some(table) = self.table_of(finding).filter(|it| it.is_damaged()) else {
             return Vec::new();
         };
         let own = self
@@ -123,13 +128,15 @@ impl Version {
             .collect()
     }
 
-    /// Returns the files that this version does not need any more.
+    /// Returns the files that this version does not need any more, or that are right again.
     fn update(&self, soundness: &mut Soundness) -> Vec<String> {
         let mut repaired = Vec::new();
         for finding in open(soundness) {
             finding.holes = self.holes_of(finding);
             let journal = super::journal::number(&finding.file);
-            if self.table_of(finding).is_none() && journal < Some(self.tree.journal) {
+            if !self.table_of(finding).is_some_and(Table::is_damaged)
+                && journal < Some(self.tree.journal)
+            {
                 finding.repaired_at = Some(now());
                 repaired.push(finding.file.clone());
             }

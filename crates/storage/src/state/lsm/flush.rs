@@ -131,7 +131,7 @@ impl Shared {
     }
 
     pub(super) fn install_flush(&self, sealed: &Sealed, tables: &[Arc<Table>]) -> Result<(), Stop> {
-        self.commit(tables, |tree| {
+        self.commit(&[], tables, |tree| {
             tree.runs.push(tables.to_vec());
             (tree.flushed, tree.journal) = (Some(sealed.last_batch), sealed.next_journal);
         })?;

@@ -3,18 +3,19 @@
 //! Only this module uses the crate. It calls undocumented parts, so the version is pinned exactly.
 
 mod archive;
+mod blocks;
 mod builder;
-mod cached;
 mod key;
 mod memtable;
 mod table;
+mod walk;
 
 use bytes::Bytes;
 use lsm_tree::{InternalValue, ValueType};
 
 pub(super) use self::archive::manifest;
+pub(super) use self::blocks::Reach;
 pub(super) use self::builder::{BLOCK_BYTES, Builder, Style};
-pub(super) use self::cached::Reach;
 pub(super) use self::key::MapKey;
 pub(super) use self::memtable::Memtable;
 pub(super) use self::table::{Folder, Health, Listed, Probe, Table};

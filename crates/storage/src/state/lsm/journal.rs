@@ -2,6 +2,7 @@
 //!
 //! Each memtable has a file `N.jnl`, which is removed after the memtable's flush. A file is synced
 //! completely before the next one gets a batch. So a wrong byte in an earlier file is damage.
+//! Each batch names the one before it, so a start also notices if such a file has lost its end.
 //!
 //! The newest file may end anywhere, or have holes, because unsynced data reaches the disk in any
 //! order. It is cut after its last complete batch. There, damage can't be told from a torn end, and
@@ -13,10 +14,11 @@
 //! | record | bytes |
 //! |---|---|
 //! | start of a batch | `01`, number of operations (4), sequence number (8) |
-//! | operation | `02`, `00` for a put, `01` for a delete or `10` for a drop, unused (9), key length (2), value length (4, twice), key, value |
+//! | operation | `02`, `00` for a put, `01` for a delete or `10` for a drop, unused (1), number of the previous batch (8), key length (2), value length (4, twice), key, value |
 //! | end of a batch | `03`, `xxh3_64` of the batch so far (8), `MDJ` `01` |
 //!
-//! A drop has the start of its range as the key, and the end as the value.
+//! A drop has the start of its range as the key, and the end as the value. Releases up to 0.4.0
+//! write 0 for the previous batch, and don't read it.
 //!
 //! Format 2 has the journals of `fjall` 3. Their batches end with `FJL` `03`, and their checksum
 //! leaves the start out. Their files end with zeros, and may begin with batches that are flushed.
@@ -32,6 +34,7 @@ use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
 pub(super) use self::replay::{Operation, replay};
 use super::drops::Keys;
+use super::error::invalid;
 use super::format::SeqNo;
 use super::shrinking::Shrinking;
 use crate::disk::{Disk as _, RealDisk};
@@ -57,6 +60,8 @@ pub(crate) struct Journal {
     pub(super) file: Arc<File>,
     /// Whether batches stay in memory, because the file before this one is not synced yet.
     pub(super) is_held: bool,
+    /// The newest batch in this file or before it.
+    pub(super) last_batch: SeqNo,
     buffer: Vec<u8>,
     /// The length and the checksum of what the file has got.
     len: u64,
@@ -76,6 +81,7 @@ impl Journal {
             number,
             file: Arc::new(OpenOptions::new().create(true).append(true).open(path)?),
             is_held: false,
+            last_batch: 0,
             buffer: Vec::new(),
             len: 0,
             hasher: Box::default(),
@@ -110,6 +116,7 @@ impl Journal {
         batches: &[Batch],
     ) -> io::Result<u64> {
         let too_long = |_| io::Error::from(io::ErrorKind::InvalidInput);
+        let previous = std::mem::replace(&mut self.last_batch, seqno);
         let (buffer, count) = (
             &mut self.buffer,
             drops.len() + batches.iter().map(Batch::len).sum::<usize>(),
@@ -124,8 +131,8 @@ impl Journal {
             writes.map(|(key, value)| value.map_or((DELETE, key, &[][..]), |it| (PUT, key, it)));
         for (kind, key, bytes) in drops.chain(writes) {
             let length = u32::try_from(bytes.len()).map_err(too_long)?.to_le_bytes();
-            buffer.extend([OPERATION, kind]);
-            buffer.extend([0; 9]);
+            buffer.extend([OPERATION, kind, 0]);
+            buffer.extend(previous.to_le_bytes());
             buffer.extend(u16::try_from(key.len()).map_err(too_long)?.to_le_bytes());
             for part in [&length[..], &length, key, bytes] {
                 buffer.extend_from_slice(part);
@@ -178,6 +185,28 @@ pub(super) fn files(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
     }
     found.sort_unstable();
     Ok(found)
+}
+
+/// The first file of a store without a list. It is 0, which allows any, if a flushed file has come
+/// back after a crash.
+pub(super) fn first(dir: &Path) -> io::Result<u64> {
+    let files = files(dir)?;
+    let has_no_gap = files.is_sorted_by(|one, next| one.0 + 1 == next.0);
+    Ok(files.first().filter(|_| has_no_gap).map_or(0, |it| it.0))
+}
+
+/// Fails if file 0 is missing, and all others are empty.
+pub(super) fn require_first_or_batches(dir: &Path) -> io::Result<()> {
+    for (number, path) in files(dir)? {
+        if number == 0 || path.metadata()?.len() > 0 {
+            return Ok(());
+        }
+    }
+    Err(missing(dir, 0))
+}
+
+fn missing(dir: &Path, number: u64) -> io::Error {
+    invalid(format!("{} is missing", path(dir, number).display()))
 }
 
 /// Removes the files with lower numbers. If one comes back after a crash, the list says so.

@@ -1,7 +1,9 @@
-//! Compares a store with a map, under random batches, drops, crashes and bad blocks.
+//! Compares a store with a map, under random batches, drops, crashes and [faults of the disk](faults).
 //!
 //! The store has no threads. The seed steps the start and the end of each flush and merge, so a
 //! failure repeats. `STORE_SEEDS=100..200` chooses other seeds.
+
+mod faults;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -18,7 +20,7 @@ use super::flush::Sealed;
 use super::format::Table;
 use super::merge::Merged;
 use super::plan::Merge;
-use super::tests::{everything, flip, quick_dir, random_bytes, stepped};
+use super::tests::{everything, quick_dir, random_bytes, stepped};
 use super::*;
 use crate::keys::{self, Derived, Key, Ordered};
 use crate::state::Scan;
@@ -35,7 +37,14 @@ struct World {
     merge: Option<Merged>,
     compactor: Compactor,
     has_bad_disk: bool,
-    spoilt: Vec<(PathBuf, u64)>,
+    /// Damaged tables, with their right content.
+    spoilt: BTreeMap<PathBuf, Bytes>,
+    /// What files have had, which a stale sector can bring back.
+    remains: Vec<(PathBuf, Bytes)>,
+    /// All states so far, each with the ranges that its write has dropped.
+    history: Vec<(Contents, Vec<KeyRange>)>,
+    /// Such values give blocks of equal lengths, which fit in a sector.
+    has_uniform_values: bool,
     free: Arc<AtomicU64>,
     store: Option<LsmStore>,
     dir: TempDir,
@@ -64,7 +73,10 @@ impl World {
             merge: None,
             compactor: Compactor::default(),
             has_bad_disk: seed % 2 == 1,
-            spoilt: Vec::new(),
+            spoilt: BTreeMap::new(),
+            remains: Vec::new(),
+            history: vec![Default::default()],
+            has_uniform_values: seed % 4 == 3,
             free: Arc::new(AtomicU64::new(u64::MAX)),
             store: None,
             dir: quick_dir(),
@@ -164,14 +176,23 @@ impl World {
                 next.remove(&key);
                 batch.delete(key);
             } else {
-                let value = random_bytes(self.random.random(), self.random.random_range(0..1200));
+                let value = if self.has_uniform_values {
+                    random_bytes(self.random.random(), 8).repeat(150).into()
+                } else {
+                    random_bytes(self.random.random(), self.random.random_range(0..1200))
+                };
                 next.insert(key.clone(), value.clone());
                 batch.put(key, value);
             }
         }
         // Unlike `write`, it never waits for a flush.
         self.store().write_over(&ranges, batch).unwrap();
+        self.history.push((next.clone(), ranges));
         self.states.push(next);
+        // Soon a list has the drops, and a start no longer takes them from the journal.
+        if drops > 0 && self.random.random() {
+            self.start_copy(false);
+        }
     }
 
     fn step_flush(&mut self, shared: &Shared) {
@@ -219,32 +240,16 @@ impl World {
             assert!(run.is_sorted_by(|one, next| one.keys.end <= next.keys.start));
             let intact = run
                 .iter()
-                .filter(|table| self.spoilt.iter().all(|it| it.0 != table.path()));
+                .filter(|table| !self.spoilt.contains_key(table.path()));
             for entry in intact.flat_map(|it| it.scan()).map(Result::unwrap) {
                 assert!(newest.insert(entry.key, entry.seqno) < Some(entry.seqno));
             }
         }
     }
 
-    fn spoil(&mut self, shared: &Shared) {
-        let version = shared.views.version();
-        if let Some(table) = version
-            .tree
-            .tables()
-            .filter(|it| it.bytes > 1000)
-            .choose(&mut self.random)
-        {
-            // The rest of the file may be needed to open it.
-            let at = self.random.random_range(0..table.bytes * 3 / 4);
-            flip(table.path(), at);
-            self.spoilt.push((table.path().to_owned(), at));
-        }
-    }
-
-    fn recover_blocks(&mut self) {
-        for (path, at) in self.spoilt.drain(..).filter(|it| it.0.exists()) {
-            flip(&path, at);
-        }
+    fn sync(&mut self) {
+        self.store().persist().unwrap();
+        self.states.drain(..self.states.len() - 1);
     }
 
     /// A failed store loses what its journal has not written out.
@@ -268,6 +273,7 @@ impl World {
             least_drop_bytes: self.random.random_range(0..2) * 8000,
             ..stepped()
         };
+        self.recover_blocks();
         let free = Arc::clone(&self.free);
         let store = LsmStore::without_threads(
             self.dir.path(),
@@ -275,7 +281,6 @@ impl World {
             Box::new(move || free.load(Relaxed)),
         );
         self.store = Some(store.unwrap());
-        self.recover_blocks();
         let found: Contents = self
             .store()
             .view()
@@ -362,20 +367,22 @@ impl World {
         match choice {
             1 => self.write(1),
             2 if self.random.random() => self.write(3),
-            3 => {
-                shared.sync().unwrap();
-                self.states.drain(..self.states.len() - 1);
-            }
+            3 => self.sync(),
             4 | 5 => self
                 .free
                 .store(self.random.random_range(10_000..200_000), Relaxed),
-            6 | 7 if self.has_bad_disk => self.spoil(&shared),
+            6 | 7 | 72 if self.has_bad_disk => self.spoil(&shared),
+            73 if self.has_bad_disk => self.check_files(&shared),
+            74..77 => self.start_copy(true),
             8 => self.recover_blocks(),
             9..14 => assert!(shared.examine_suspects()),
             14..34 => self.step_flush(&shared),
             34..58 => self.step_merge(&shared),
             58..72 => self.read(),
             _ => self.write(0),
+        }
+        if self.random.random_ratio(1, 8) {
+            self.note_remains();
         }
         while shared.release() {}
     }
@@ -429,13 +436,18 @@ fn the_model_notices_each_broken_rule() {
         Mutant("DeletionUnmarked"),
         Mutant("DropEndsEarly"),
         Mutant("EmptySortKeySkipped"),
+        Mutant("ForeignBlockBelieved"),
         Mutant("HoleNotAsked"),
+        Mutant("JournalGapIgnored"),
         Mutant("LastPartitionSkipped"),
         Mutant("MarkerForWideRange"),
         Mutant("MergeSkipsError"),
         Mutant("NewestRunsGoDown"),
         Mutant("NumbersIgnoreList"),
+        Mutant("ReplayKeepsFirstRange"),
         Mutant("RewriteTrustsMemtable"),
+        Mutant("StaleHalfWins"),
+        Mutant("StartRemovesBeforeReplay"),
         Mutant("TableRemovedUnderScan"),
         Mutant("UncachedBlockSkipped"),
         Mutant("UnmarkedTableSkipped"),

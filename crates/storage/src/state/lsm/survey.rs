@@ -63,7 +63,7 @@ impl Survey {
         for (number, block) in (SAMPLES..).zip(sampled_blocks(table).unwrap_or_default()) {
             stint::give_way();
             let entries: Vec<Entry> = Arc::clone(table)
-                .range(block, false)
+                .range(block)
                 .map_while(Result::ok)
                 .collect();
             let (position, mut end) = (

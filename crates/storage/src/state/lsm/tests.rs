@@ -54,6 +54,14 @@ pub(super) fn flip(path: &Path, at: u64) {
     file.write_all_at(&[byte[0] ^ 1 << (at % 8)], at).unwrap();
 }
 
+/// Overwrites the entries of a table with those of another one, which have the same length.
+pub(super) fn copy_blocks(from: &format::Table, to: &format::Table) {
+    assert_eq!(from.entry_bytes(), to.entry_bytes());
+    let blocks = &std::fs::read(from.path()).unwrap()[..from.entry_bytes() as usize];
+    let file = std::fs::File::options().write(true).open(to.path());
+    file.unwrap().write_all_at(blocks, 0).unwrap();
+}
+
 /// For a store without threads. Nothing depends on time, and no cached block hides damage.
 pub(super) fn stepped() -> LsmOptions {
     LsmOptions {
@@ -323,4 +331,51 @@ fn a_failed_persist_is_final() {
     assert!(store.get(b"a").unwrap().is_some(), "reads go on");
     drop(store);
     assert!(open(dir.path()).get(b"a").unwrap().is_some());
+}
+
+#[test]
+fn a_stale_block_is_noticed_although_it_has_the_right_length_and_last_entry() {
+    let dir = quick_dir();
+    let store = LsmStore::stepped(dir.path(), &stepped()).unwrap();
+    for value in ["old", "new"] {
+        store.write_table(put("key", value));
+    }
+    let tree = Arc::clone(&store.shared.views.version().tree);
+    copy_blocks(&tree.runs[0][0], &tree.runs[1][0]);
+    assert!(matches!(
+        store.view().get(b"key"),
+        Err(StoreError::Damaged(_))
+    ));
+}
+
+#[test]
+fn a_wrong_tree_fails_the_store_and_costs_no_file() {
+    let changes: [fn(&mut Tree); 3] = [
+        |tree| tree.runs[0].clear(),
+        |tree| tree.runs.push(tree.runs[0].clone()),
+        |tree| tree.runs = vec![tree.runs.concat()],
+    ];
+    let dir = quick_dir();
+    let open = || LsmStore::stepped(dir.path(), &stepped()).unwrap();
+    for key in ["b", "a"] {
+        open().write_table(put(key, "value"));
+    }
+    for change in changes {
+        let store = open();
+        assert!(store.shared.commit(&[], &[], change).is_err() && store.persist().is_err());
+        drop(store);
+        assert_eq!(open().view().scan(&everything()).flatten().count(), 2);
+    }
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn the_mutants_are_noticed() {
+    use mutants::{Mutant, is_noticed};
+    let stale = a_stale_block_is_noticed_although_it_has_the_right_length_and_last_entry;
+    assert!(is_noticed(Mutant("BlocksUnstamped"), stale));
+    assert!(is_noticed(
+        Mutant("TreeUnchecked"),
+        a_wrong_tree_fails_the_store_and_costs_no_file
+    ));
 }

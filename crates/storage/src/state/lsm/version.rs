@@ -85,6 +85,33 @@ impl Tree {
         &self.runs[self.levels..]
     }
 
+    /// Checks a change that should replace exactly the tables `gone` of `old` by `new`.
+    pub(super) fn check_change(
+        &self,
+        old: &Self,
+        gone: &[Arc<Table>],
+        new: &[Arc<Table>],
+    ) -> Result<(), &'static str> {
+        let ids = |tree: &Self, more: &[Arc<Table>]| {
+            let mut ids: Vec<_> = tree.tables().chain(more).map(|it| it.listed.id).collect();
+            ids.sort_unstable();
+            ids
+        };
+        if ids(self, gone) != ids(old, new) {
+            return Err("it replaces other tables than those that were read");
+        }
+        // A store that an earlier release has left in disorder must still open.
+        if !self.is_in_order() && old.is_in_order() {
+            return Err("the tables of a run overlap, or don't ascend");
+        }
+        Ok(())
+    }
+
+    fn is_in_order(&self) -> bool {
+        let mut runs = self.runs.iter();
+        runs.all(|run| run.is_sorted_by(|one, next| one.keys.end <= next.keys.start))
+    }
+
     pub(super) fn holes_at(&self, key: &[u8]) -> impl Iterator<Item = &Hole> {
         self.holes.iter().filter(move |it| contains(&it.keys, key))
     }

@@ -262,13 +262,13 @@ impl Shared {
     pub(super) fn seal(&self) -> Result<Sealed, StoreError> {
         let next_journal = self.writer.lock().journal.number + 1;
         let next = Journal::create(&self.dir, next_journal);
-        let next = next.map_err(|e| StoreError::io("creating a journal", e))?;
+        let mut next = next.map_err(|e| StoreError::io("creating a journal", e))?;
         let empty = Arc::new(Memtable::new(self.shares().memtable));
         let _one_by_one = self.syncing.lock();
         let mut writer = self.writer.lock();
         let file = self.write_out(&mut writer)?;
+        (next.is_held, next.last_batch) = (true, writer.journal.last_batch);
         writer.journal = next;
-        writer.journal.is_held = true;
         writer.sealed_bytes = std::mem::take(&mut writer.bytes);
         (writer.begun, writer.removals) = (Instant::now(), 0);
         if !mutant!(FlushMissesPending) {

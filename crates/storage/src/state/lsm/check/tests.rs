@@ -192,3 +192,35 @@ fn a_damaged_journal_and_a_damaged_list_are_replaced_from_memory() {
     );
     assert_eq!(store.get(b"key").unwrap().unwrap(), "value");
 }
+
+#[test]
+fn a_list_whose_write_was_lost_is_replaced_from_memory() {
+    let (dir, _) = prepare();
+    let (store, list) = (open(&dir), dir.path().join(list::NAME));
+    let stale = std::fs::read(&list).unwrap();
+    store.write_table(put("key", "value"));
+    std::fs::write(list, stale).unwrap();
+    assert_eq!(store.check_files(&everything()).unwrap()[0].file, "list");
+    drop(store);
+    assert_eq!(open(&dir).get(b"key").unwrap().unwrap(), "value");
+}
+
+#[test]
+fn a_hole_closes_while_its_file_is_right() {
+    let (dir, path) = prepare();
+    for _ in 0..2 {
+        flip(&path, 10);
+        let store = open(&dir);
+        assert!(!unreadable(&store).is_empty() && store.shared.examine_suspects());
+        store.settle();
+        assert_eq!(store.check_files(&everything()).unwrap()[0].holes.len(), 1);
+        let copy = dir.path().join("copy");
+        std::fs::copy(&path, &copy).unwrap();
+        flip(&copy, 10);
+        std::fs::rename(copy, &path).unwrap();
+        assert_eq!(store.check_files(&everything()).unwrap(), []);
+        assert_eq!(unreadable(&store), []);
+        drop(store);
+        assert!(open(&dir).soundness().findings[0].repaired_at.is_some());
+    }
+}

@@ -4,7 +4,7 @@ use lsm_tree::{AbstractTree as _, Config, SequenceNumberCounter};
 use tempfile::TempDir;
 
 use super::*;
-use crate::state::lsm::tests::{everything, flip, put, quick_dir, stepped};
+use crate::state::lsm::tests::{copy_blocks, everything, flip, put, quick_dir, stepped};
 use crate::state::{LsmStore, StateStore as _};
 
 /// A store with a manifest: three tables without compression in the last level, and one above.
@@ -68,7 +68,8 @@ fn a_list_survives_a_bit_in_one_half_and_is_refused_with_more_damage() {
     let (list, expected) = (dir.path().join(list::NAME), firsts(&dir).unwrap());
     let intact = std::fs::read(&list).unwrap();
     let half = intact.len() as u64 / 2;
-    for at in 0..half {
+    // The middle of a half is padding.
+    for at in (0..150).chain(half - 20..half) {
         for positions in [&[at][..], &[half + at], &[at, half + at]] {
             std::fs::write(&list, &intact).unwrap();
             for position in positions {
@@ -121,6 +122,41 @@ fn a_store_with_an_outdated_list_or_without_one_is_damaged_and_keeps_its_tables(
 }
 
 #[test]
+fn an_import_lists_its_first_journal() {
+    let dir = older_store();
+    let [first, next] = [7, 8].map(|it| journal::path(dir.path(), it));
+    std::fs::write(&first, []).unwrap();
+    firsts(&dir).unwrap();
+    std::fs::rename(first, next).unwrap();
+    assert_refused(&dir, "7.jnl");
+}
+
+#[test]
+fn a_list_from_before_the_first_flush_is_refused() {
+    let dir = quick_dir();
+    let store = LsmStore::stepped(dir.path(), &stepped()).unwrap();
+    let outdated = std::fs::read(dir.path().join(list::NAME)).unwrap();
+    store.write_table(put("a", "flushed"));
+    drop(store);
+    std::fs::write(dir.path().join(list::NAME), outdated).unwrap();
+    assert_refused(&dir, "0.jnl");
+}
+
+/// Such a table has no stamps, so only its index and its checksum tell a stale block from its own.
+#[test]
+fn neither_a_merge_nor_a_repair_believes_a_stale_block_in_an_older_table() {
+    let dir = older_store();
+    let store = LsmStore::stepped(dir.path(), &stepped()).unwrap();
+    let tree = Arc::clone(&store.shared.views.version().tree);
+    let (old, new) = (&tree.runs[0][1], &tree.runs[1][0]);
+    copy_blocks(old, new);
+    assert!(new.scan().any(|it| it.is_err()));
+    assert!(store.shared.examine_suspects());
+    store.settle();
+    assert!(matches!(store.get(b"b"), Err(StoreError::Damaged(_))));
+}
+
+#[test]
 fn tables_without_compression_are_rewritten() {
     let dir = older_store();
     let store = LsmStore::stepped(dir.path(), &stepped()).unwrap();
@@ -140,4 +176,7 @@ fn a_careless_start_is_noticed() {
     ));
     let outdated = a_store_with_an_outdated_list_or_without_one_is_damaged_and_keeps_its_tables;
     assert!(is_noticed(Mutant("StartRemovesFirst"), outdated));
+    let stale = neither_a_merge_nor_a_repair_believes_a_stale_block_in_an_older_table;
+    assert!(is_noticed(Mutant("MergeIgnoresChecksum"), stale));
+    assert!(is_noticed(Mutant("RepairTrustsScan"), stale));
 }

@@ -7,7 +7,10 @@
 //! In any table, a block that ends with a partition also gets its marker. The index then shows that
 //! a query need not read the next block.
 //!
-//! Markers are stored as weak tombstones, which have no other use here. No read returns them.
+//! Each block ends with a [`stamp`] that ties it to its table. The stamp is the number of that marker,
+//! or of a second entry for the block's last key.
+//!
+//! Both are stored as weak tombstones, which have no other use here. No read returns them.
 
 use std::io;
 use std::path::PathBuf;
@@ -17,7 +20,7 @@ use lsm_tree::config::BloomConstructionPolicy;
 use lsm_tree::table::Writer;
 use lsm_tree::{CompressionType, InternalValue, ValueType};
 
-use super::{Entry, guard};
+use super::{Entry, SeqNo, guard};
 use crate::keys::Marker;
 
 /// Larger blocks are compressed better, but a get decompresses a whole one.
@@ -26,6 +29,21 @@ pub(crate) const BLOCK_BYTES: u32 = 4 << 10;
 const MOST_BLOCK_BYTES: u32 = 4 << 20;
 /// The `initial_level` of a marked table. The crate only stores this byte, and has no such level.
 pub(super) const MARKED: u8 = 0x80;
+
+/// A merge often writes almost the same block as its input has, so keys and lengths can't tell the two
+/// apart. Tables of releases up to 0.4.0 have no stamps, and their markers have the number 0.
+pub(super) fn stamp(table: u64) -> SeqNo {
+    if mutant!(BlocksUnstamped) {
+        0
+    } else {
+        table + 1
+    }
+}
+
+/// Takes the type and the number of a block's last entry.
+pub(super) fn has_foreign_stamp(kind: ValueType, seqno: SeqNo, table: u64) -> bool {
+    kind == ValueType::WeakTombstone && seqno != 0 && seqno != stamp(table)
+}
 
 #[derive(Clone, Copy)]
 pub(crate) struct Style {
@@ -40,6 +58,7 @@ pub(crate) struct Style {
 pub(crate) struct Builder {
     /// `None` after an error.
     writer: Option<Writer>,
+    stamp: SeqNo,
     is_marked: bool,
     block_bytes: u64,
     /// The bytes of the entries in the open block.
@@ -70,6 +89,7 @@ impl Builder {
         };
         Ok(Self {
             writer: Some(writer),
+            stamp: stamp(id),
             is_marked: style.is_marked,
             block_bytes: block(16).into(),
             filled: 0,
@@ -82,7 +102,7 @@ impl Builder {
     pub(crate) fn add(&mut self, entry: Entry) -> io::Result<()> {
         let due = self.marker.take_if(|it| *it.key() <= *entry.key);
         // An entry with a marker's key serves as that marker.
-        self.write_last(due.filter(|it| *it.key() != *entry.key))?;
+        self.write_last(due.filter(|it| *it.key() != *entry.key), false)?;
         if self.marker.is_none() && !(mutant!(DeletionUnmarked) && entry.value.is_none()) {
             self.marker = Marker::of_key(&entry.key);
         }
@@ -92,33 +112,28 @@ impl Builder {
 
     /// Syncs the file and its directory, and returns its checksum. It must have an entry.
     pub(crate) fn finish(mut self) -> io::Result<u128> {
-        self.write_last(None)?;
+        self.write_last(None, true)?;
         let writer = self.writer.ok_or(io::ErrorKind::InvalidInput)?;
         let finished = guard(|| writer.finish())?.ok_or(io::ErrorKind::InvalidInput)?;
         Ok(finished.1.into_u128())
     }
 
-    fn write_last(&mut self, marker: Option<Marker>) -> io::Result<()> {
+    fn write_last(&mut self, marker: Option<Marker>, ends_table: bool) -> io::Result<()> {
         let Some(entry) = self.last.take() else {
             return Ok(());
         };
         self.filled += entry.bytes();
-        let is_full = self.filled >= self.block_bytes;
-        let mut last = entry.into_internal();
-        if let Some(marker) = marker.filter(|_| self.is_marked || is_full) {
-            self.write(last)?;
-            last = InternalValue::from_components(
-                marker.key(),
-                Bytes::new(),
-                0,
-                ValueType::WeakTombstone,
-            );
+        let weak = |key: &[u8], seqno| {
+            InternalValue::from_components(key, Bytes::new(), seqno, ValueType::WeakTombstone)
+        };
+        if ends_table || self.filled >= self.block_bytes {
+            let last = weak(marker.as_ref().map_or(&entry.key, Marker::key), self.stamp);
+            self.write(entry.into_internal())?;
+            return self.end_block(last);
         }
-        if is_full {
-            self.end_block(last)
-        } else {
-            self.write(last)
-        }
+        self.write(entry.into_internal())?;
+        let marker = marker.filter(|_| self.is_marked);
+        marker.map_or(Ok(()), |it| self.write(weak(it.key(), 0)))
     }
 
     fn write(&mut self, value: InternalValue) -> io::Result<()> {

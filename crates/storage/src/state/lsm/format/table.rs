@@ -4,22 +4,21 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering::{Relaxed, Release};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Instant;
 
 use bytes::Bytes;
 use lsm_tree::table::filter::standard_bloom::Builder as Bloom;
-use lsm_tree::table::{Block, BlockHandle, DataBlock, IndexBlock};
-use lsm_tree::{
-    Cache, Checksum, CompressionType, DescriptorTable, InternalValue, Metrics, Slice, ValueType,
-};
+use lsm_tree::table::{Block, DataBlock};
+use lsm_tree::{Cache, Checksum, CompressionType, DescriptorTable, InternalValue, ValueType};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use super::blocks::{Blocks, Caches, Cursor, Reach};
 use super::builder::MARKED;
-use super::cached::{Cached, Cursor, Reach};
-use super::{Entries, Entry, SeqNo, archive, directed, guard};
+use super::walk::Walk;
+use super::{Entries, Entry, SeqNo, archive, guard};
 use crate::Fault;
 use crate::keys::contains;
 use crate::state::lsm::drops::Keys;
@@ -32,11 +31,7 @@ pub(crate) struct Folder {
     pub(crate) dir: PathBuf,
     /// Rings when a table becomes a suspect.
     pub(crate) alarm: Arc<Alarm>,
-    cache: Arc<Cache>,
-    descriptors: Arc<DescriptorTable>,
-    metrics: Arc<Metrics>,
-    /// The hits that `metrics` lacks: those of [`Reach::Cache`].
-    hits: Arc<AtomicU64>,
+    caches: Arc<Caches>,
 }
 
 /// What the list says of a table.
@@ -69,8 +64,13 @@ pub(crate) struct Table {
     /// See [`Builder`](super::Builder).
     is_marked: bool,
     alarm: Arc<Alarm>,
-    cached: Cached,
-    inner: lsm_tree::Table,
+    pub(super) blocks: Blocks,
+    pub(super) block_count: u64,
+    pub(super) entry_count: u64,
+    entry_bytes: u64,
+    index_bytes: u64,
+    newest_seqno: SeqNo,
+    is_removed: AtomicBool,
 }
 
 /// A key with its hash for filters.
@@ -97,10 +97,12 @@ impl Folder {
         Self {
             dir,
             alarm: Arc::default(),
-            cache: Arc::new(Cache::with_capacity_bytes(options.cache_bytes)),
-            descriptors: Arc::new(DescriptorTable::new(options.open_files)),
-            metrics: Arc::default(),
-            hits: Arc::default(),
+            caches: Arc::new(Caches {
+                blocks: Arc::new(Cache::with_capacity_bytes(options.cache_bytes)),
+                descriptors: DescriptorTable::new(options.open_files),
+                hits: AtomicU64::default(),
+                misses: AtomicU64::default(),
+            }),
         }
     }
 
@@ -110,38 +112,30 @@ impl Folder {
 
     /// How many blocks came from the cache, and how many from files.
     pub(crate) fn block_reads(&self) -> (u64, u64) {
-        let hits = self.metrics.block_load_cached_count() as u64 + self.hits.load(Relaxed);
-        (hits, self.metrics.block_load_io_count() as u64)
+        (
+            self.caches.hits.load(Relaxed),
+            self.caches.misses.load(Relaxed),
+        )
     }
 
     pub(crate) fn open(&self, listed: Listed) -> Result<Arc<Table>, StoreError> {
         let path = self.path(listed.id);
-        let open = |pins_filter| {
-            let (cache, descriptors) =
-                (Arc::clone(&self.cache), Some(Arc::clone(&self.descriptors)));
-            let (checksum, metrics) = (
+        let open = || {
+            let (checksum, cache) = (
                 Checksum::from_raw(listed.checksum),
-                Arc::clone(&self.metrics),
+                Arc::clone(&self.caches.blocks),
             );
-            guard(|| {
-                lsm_tree::Table::recover(
-                    path.clone(),
-                    checksum,
-                    0,
-                    0,
-                    cache,
-                    descriptors,
-                    pins_filter,
-                    false,
-                    metrics,
-                )
-            })
+            // The crate's table only supplies the metadata.
+            let inner =
+                lsm_tree::Table::recover(path.clone(), checksum, 0, 0, cache, None, false, false)?;
+            let file = File::open(&path)?;
+            let blocks = Blocks::open(&inner, &file, Arc::clone(&self.caches))?;
+            Ok((is_marked(&inner, &file)?, blocks, inner))
         };
-        // Only a filter in one piece is pinned. If it is damaged, a rewrite mends it.
-        let opened = archive::contents(&path).and_then(|_| open(true).or_else(|_| open(false)));
+        let opened = archive::contents(&path).and_then(|_| guard(open));
         let damaged = |what| StoreError::Damaged(format!("{} {what}", path.display()));
-        let inner = match opened {
-            Ok(inner) if inner.id() == listed.id => inner,
+        let (is_marked, blocks, inner) = match opened {
+            Ok(opened) if opened.2.id() == listed.id => opened,
             Ok(_) => return Err(damaged("has the content of another file")),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 return Err(damaged("is missing"));
@@ -155,43 +149,58 @@ impl Folder {
             keys: keys.min().clone().into()..after(keys.max()).into(),
             bytes: inner.metadata.file_size + summaries,
             health: Mutex::new(Health::Sound),
-            // After an error, queries just read the table.
-            is_marked: guard(|| is_marked(&inner)).unwrap_or(false)
-                || mutant!(UnmarkedTableSkipped),
+            is_marked: is_marked || mutant!(UnmarkedTableSkipped),
             alarm: Arc::clone(&self.alarm),
-            cached: Cached::new(inner.clone(), Arc::clone(&self.hits)),
-            inner,
+            blocks,
+            block_count: inner.metadata.data_block_count,
+            entry_count: inner.metadata.item_count,
+            entry_bytes: inner.metadata.file_size,
+            index_bytes: index.unwrap_or(inner.regions.tli).size().into(),
+            newest_seqno: inner.get_highest_seqno(),
+            is_removed: AtomicBool::default(),
         }))
     }
 }
 
-fn is_marked(table: &lsm_tree::Table) -> lsm_tree::Result<bool> {
-    let file = File::open(&*table.path)?;
-    let metadata = Block::from_file(&file, table.regions.metadata, CompressionType::None)?;
+fn is_marked(table: &lsm_tree::Table, file: &File) -> lsm_tree::Result<bool> {
+    let metadata = Block::from_file(file, table.regions.metadata, CompressionType::None)?;
     let level = DataBlock::new(metadata).point_read(b"initial_level", SeqNo::MAX);
     Ok(level.is_some_and(|it| *it.value == [MARKED]))
-}
-
-/// Leaves a block that can't be decoded to a read from the file, which reports it.
-fn from_cache<T>(read: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
-    guard(|| Ok(read())).unwrap_or(Err(StoreError::WouldWait))
 }
 
 fn unless_marker(stored: InternalValue) -> Option<Entry> {
     (stored.key.value_type != ValueType::WeakTombstone).then(|| Entry::of(stored))
 }
 
+fn without_markers<'a>(
+    mut next: impl FnMut() -> Result<Option<InternalValue>, StoreError> + Send + 'a,
+) -> Entries<'a> {
+    let stored = std::iter::from_fn(move || next().transpose());
+    Box::new(stored.filter_map(|it| it.map(unless_marker).transpose()))
+}
+
+impl Drop for Table {
+    fn drop(&mut self) {
+        self.blocks.close_file();
+        if *self.is_removed.get_mut() {
+            // The next start tries again.
+            let _ = std::fs::remove_file(self.path());
+        }
+    }
+}
+
 impl Table {
     pub(crate) fn path(&self) -> &Path {
-        &self.inner.path
+        &self.blocks.path
     }
 
+    /// No entry has a higher number.
     pub(crate) fn newest_seqno(&self) -> SeqNo {
-        self.inner.get_highest_seqno()
+        self.newest_seqno
     }
 
     pub(crate) fn is_compressed(&self) -> bool {
-        self.inner.metadata.data_block_compression != CompressionType::None
+        self.blocks.compression != CompressionType::None
     }
 
     pub(crate) fn is_sound(&self) -> bool {
@@ -204,22 +213,23 @@ impl Table {
 
     /// What it keeps in memory.
     pub(crate) fn pinned_bytes(&self) -> u64 {
-        let top = self.inner.regions.filter_tli.map_or(0, |it| it.size());
-        (self.inner.pinned_block_index_size()
-            + self.inner.pinned_filter_size()
-            + self.cached.pinned_bytes()) as u64
-            + u64::from(top)
+        self.blocks.pinned_bytes
     }
 
     /// Estimated from the index, which has one key for each block.
     pub(crate) fn mean_key_bytes(&self) -> u64 {
-        let index = self.inner.regions.index.unwrap_or(self.inner.regions.tli);
-        u64::from(index.size()) / self.inner.metadata.data_block_count.max(1)
+        self.index_bytes / self.block_count.max(1)
     }
 
     /// Has the file closed and removed when the table is dropped.
     pub(crate) fn remove_on_drop(&self) {
-        self.inner.is_deleted.store(true, Release);
+        self.is_removed.store(true, Relaxed);
+    }
+
+    /// The file has its checksum again. It may be a new file of the same name.
+    pub(crate) fn note_recovery(&self) {
+        self.blocks.close_file();
+        *self.health.lock() = Health::Sound;
     }
 
     /// A failed get may stop a replica. So until its rewrite, a table with a bad block in its filter
@@ -234,9 +244,10 @@ impl Table {
             Err(StoreError::Damaged(_)) if !is_in_hole() => {}
             found => return Ok(found?.and_then(unless_marker)),
         }
-        let mut indexed = Arc::clone(self).range(key.to_vec().into()..after(key).into(), false);
-        let scanned = |_| {
-            self.scan()
+        let mut indexed = Arc::clone(self).range(key.to_vec().into()..after(key).into());
+        let scanned = |error| {
+            self.scan_around_index()?
+                .ok_or(error)?
                 .find(|it| !matches!(it, Ok(entry) if *entry.key < *key))
                 .transpose()
         };
@@ -250,9 +261,8 @@ impl Table {
     /// Whether it surely has no entry of a partition. `bare` is the key without a sort key.
     pub(crate) fn lacks_partition(&self, marker: Probe<'_>, bare: Option<Probe<'_>>) -> bool {
         let lacks = |probe: Probe<'_>| {
-            let may_have = match &self.inner.pinned_filter_block {
+            let may_have = match &self.blocks.pinned_filter {
                 Some(filter) => self.read(|| filter.maybe_contains_hash(probe.hash)),
-                // The crate asks a filter in blocks only as part of a get.
                 None => self.stored(probe).map(|it| it.is_some()),
             };
             !may_have.unwrap_or(!mutant!(UnreadableMarkerSkips))
@@ -264,97 +274,88 @@ impl Table {
     }
 
     fn stored(&self, probe: Probe<'_>) -> Result<Option<InternalValue>, StoreError> {
-        if probe.reach == Reach::Cache {
-            return from_cache(|| self.cached.get(probe.key, probe.hash));
-        }
-        self.cached.prepare();
-        self.read(|| self.inner.get(probe.key, SeqNo::MAX, probe.hash))
+        self.read_within(probe.reach, || {
+            self.blocks.get(probe.key, probe.hash, probe.reach)
+        })
     }
 
-    /// [`Self::range`] for a scan of a view.
+    /// The entries of a range. After an error it goes on with the next block.
     pub(crate) fn entries(
         self: Arc<Self>,
         keys: Keys,
         is_backward: bool,
         reach: Reach,
     ) -> Entries<'static> {
-        if reach == Reach::Files {
-            self.cached.prepare();
-            return Box::new(self.range(keys, is_backward));
-        }
         let mut cursor = Cursor::default();
-        let next =
-            move || from_cache(|| self.cached.next(&mut cursor, &keys, is_backward)).transpose();
-        Box::new(std::iter::from_fn(next).filter_map(|it| it.map(unless_marker).transpose()))
+        without_markers(move || {
+            self.read_within(reach, || {
+                self.blocks.next(&mut cursor, &keys, is_backward, reach)
+            })
+        })
     }
 
-    /// The entries of a range. After an error it goes on with the next block.
-    pub(crate) fn range(
-        self: Arc<Self>,
-        keys: Keys,
-        is_backward: bool,
-    ) -> impl Iterator<Item = Result<Entry, StoreError>> {
-        let bounds = Slice::from(keys.start)..Slice::from(keys.end);
-        let mut entries = directed(self.inner.range(bounds), is_backward);
-        // An index in one piece that can't be read repeats its error for ever.
-        let mut errors_left = self.inner.metadata.data_block_count + 1;
-        let next = move || {
-            let next = (errors_left > 0).then(|| self.read(|| entries.next().transpose()))?;
-            errors_left -= u64::from(next.is_err());
-            next.transpose()
-        };
-        std::iter::from_fn(next).filter_map(|it| it.map(unless_marker).transpose())
+    /// [`Self::entries`] in ascending order, from the file if necessary.
+    pub(crate) fn range(self: Arc<Self>, keys: Keys) -> Entries<'static> {
+        self.entries(keys, false, Reach::Files)
     }
 
-    /// All entries, read without the index and the cache. The caller must stop at an error.
+    /// All entries, by a [`Walk`] that ends with an error unless the file has its checksum. Otherwise
+    /// a merge would give wrong entries a new, right checksum.
     pub(crate) fn scan(&self) -> Entries<'_> {
-        match self.read(|| self.inner.scan()) {
-            Err(error) => Box::new(std::iter::once(Err(error))),
-            Ok(mut entries) => {
-                let next = move || self.read(|| entries.next().transpose()).transpose();
-                Box::new(
-                    std::iter::from_fn(next).filter_map(|it| it.map(unless_marker).transpose()),
-                )
-            }
-        }
+        self.walk(Some(self.listed.checksum).filter(|_| !mutant!(MergeIgnoresChecksum)))
+    }
+
+    /// All entries of a table whose index is damaged, if a first [`Walk`] finds them complete. An
+    /// intact index is the better judge of blocks.
+    pub(crate) fn scan_around_index(&self) -> Result<Option<Entries<'_>>, StoreError> {
+        let is_intact = |read: Result<(), StoreError>| match read {
+            Err(error) if error.fault() == Fault::Shortage => Err(error),
+            read => Ok(read.is_ok()),
+        };
+        let trial = || {
+            self.walk(None)
+                .try_for_each(|it| it.map(|_| stint::give_way()))
+        };
+        let is_needed = !is_intact(self.blocks(|_, _| {}))? || mutant!(RepairTrustsScan);
+        Ok((is_needed && is_intact(trial())?).then(|| self.walk(None)))
+    }
+
+    /// It ends after its first error.
+    fn walk(&self, checksum: Option<u128>) -> Entries<'_> {
+        let mut walk = match self.read(|| Walk::new(self, checksum)) {
+            Ok(walk) => Some(walk),
+            Err(error) => return Box::new(std::iter::once(Err(error))),
+        };
+        without_markers(move || {
+            let next = self.read(|| walk.as_mut().map_or(Ok(None), Walk::next));
+            next.inspect_err(|_| walk = None)
+        })
     }
 
     /// Each block of entries: its last key, and where it ends in the file.
-    pub(crate) fn blocks(&self, mut visit: impl FnMut(Bytes, u64)) -> Result<(), StoreError> {
-        let (metadata, regions) = (&self.inner.metadata, &self.inner.regions);
-        self.read(|| {
-            let file = File::open(self.path())?;
-            let load = |at| {
-                Block::from_file(&file, at, metadata.index_block_compression).map(IndexBlock::new)
-            };
-            let mut parts = vec![regions.tli];
-            if regions.index.is_some() {
-                let top = load(regions.tli)?;
-                parts = top
-                    .iter()
-                    .map(|it| BlockHandle::new(it.offset, it.size))
-                    .collect();
-            }
-            for part in parts {
-                stint::give_way();
-                let index = load(part)?;
-                // The crate opens only tables whose index has whole keys.
-                for block in index.iter() {
-                    let key = index.as_slice().slice(block.end_key.0..block.end_key.1);
-                    visit(key.into(), *block.offset + u64::from(block.size));
-                }
-            }
-            Ok(())
-        })
+    pub(crate) fn blocks(&self, visit: impl FnMut(Bytes, u64)) -> Result<(), StoreError> {
+        self.read(|| self.blocks.list(visit))
     }
 
     /// Where its last block of entries ends.
     pub(crate) fn entry_bytes(&self) -> u64 {
-        self.inner.metadata.file_size
+        self.entry_bytes
     }
 
     fn read<T>(&self, work: impl FnOnce() -> lsm_tree::Result<T>) -> Result<T, StoreError> {
         guard(work).map_err(|error| self.suspect(error))
+    }
+
+    /// A read from the cache leaves any error to a read from the file, which reports it.
+    fn read_within<T>(
+        &self,
+        reach: Reach,
+        work: impl FnOnce() -> lsm_tree::Result<T>,
+    ) -> Result<T, StoreError> {
+        match reach {
+            Reach::Files => self.read(work),
+            Reach::Cache => guard(work).map_err(|_| StoreError::WouldWait),
+        }
     }
 
     /// Notes a failed read for the [check](crate::state::lsm::check).

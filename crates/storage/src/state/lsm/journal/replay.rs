@@ -7,19 +7,20 @@
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead as _, BufReader, Read, Seek, SeekFrom};
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
     BUFFER_BYTES, DELETE, DROP, END, END_BYTES, Journal, MAGIC, OPERATION, OPERATION_BYTES, START,
-    START_BYTES, files, path,
+    START_BYTES, files, missing, path,
 };
 use crate::disk::{Disk as _, RealDisk};
 use crate::state::lsm::drops::Keys;
 use crate::state::lsm::error::invalid;
 use crate::state::lsm::format::SeqNo;
+use crate::state::lsm::list::List;
 use crate::state::lsm::{directory, uncached};
 
 const MAGIC_OF_FORMAT_2: [u8; 4] = *b"FJL\x03";
@@ -33,39 +34,37 @@ pub(crate) enum Operation {
     Drop(Keys),
 }
 
-/// Calls `apply` for each operation in the journals from `first` on. Returns the newest journal,
-/// and the last sequence number.
+/// Calls `apply` for each operation in the journals that follow a list. Returns the newest journal,
+/// and the last sequence number. Removes no batch before all checks have passed.
 pub(crate) fn replay(
     dir: &Path,
-    first: u64,
+    list: &List,
     free_bytes: u64,
     mut apply: impl FnMut(SeqNo, Operation),
 ) -> io::Result<(Journal, Option<SeqNo>)> {
-    super::remove_before(dir, first)?;
+    let (first, flushed) = (list.journal, list.flushed.unwrap_or(0));
     directory::remove(dir.join(COPY))?;
     let (mut files, mut last) = (files(dir)?, None);
-    // The next file is created while its predecessor still gets batches.
-    while let [_, .., (_, path)] = &files[..]
-        && path.metadata()?.len() == 0
-    {
-        std::fs::remove_file(path)?;
-        files.pop();
-    }
-    // Until its first flush, an imported store does not know its first journal.
-    if let Some((missing, _)) = (first..)
+    files.retain(|it| it.0 >= first);
+    // An imported store may not know its first journal.
+    if let Some((number, _)) = (first..)
         .zip(&files)
         .find(|(number, it)| first > 0 && *number != it.0)
     {
-        return Err(invalid(format!(
-            "{} is missing",
-            path(dir, missing).display()
-        )));
+        return Err(missing(dir, number));
+    }
+    // The next file is created while its predecessor still gets batches.
+    let mut empty = Vec::new();
+    while let [_, .., (_, path)] = &files[..]
+        && path.metadata()?.len() == 0
+    {
+        empty.extend(files.pop());
     }
     let Some((number, _)) = files.pop() else {
         return Ok((Journal::create(dir, first)?, None));
     };
     for (_, path) in files {
-        let mut reader = Reader::open(&path)?;
+        let mut reader = Reader::open(&path, flushed)?;
         let whole = reader.replay(&mut last, &mut apply, |_| Ok(()))?;
         if !reader.has_only_zeros(whole)? {
             return Err(invalid(format!(
@@ -81,10 +80,14 @@ pub(crate) fn replay(
         uncached::evict(&path)?;
     }
     let mut journal = Journal::open(&if copies { dir.join(COPY) } else { path.clone() }, number)?;
-    let mut reader = Reader::open(&path)?;
+    let mut reader = Reader::open(&path, flushed)?;
     let whole = reader.replay(&mut last, &mut apply, |batch| {
         journal.take_over(batch, copies)
     })?;
+    for (_, path) in empty {
+        std::fs::remove_file(path)?;
+    }
+    super::remove_before(dir, first)?;
     if !reader.has_only_zeros(whole)? {
         keep_cut(&path, whole, copies)?;
     }
@@ -120,18 +123,26 @@ fn keep_cut(path: &Path, from: u64, has_room: bool) -> io::Result<()> {
 }
 
 struct Reader {
+    path: PathBuf,
+    /// The tables have the batches up to this one.
+    flushed: SeqNo,
     file: BufReader<File>,
     /// The number of bytes from the current position to the end of the file.
     left: u64,
     /// The last batch that was read, and the kind, key and value of each operation.
     batch: Vec<u8>,
     operations: Vec<(u8, Range<usize>, Range<usize>)>,
+    /// The batch that was written before that one, or 0.
+    previous: SeqNo,
 }
 
 impl Reader {
-    fn open(path: &Path) -> io::Result<Self> {
+    fn open(path: &Path, flushed: SeqNo) -> io::Result<Self> {
         let file = File::open(path)?;
         Ok(Self {
+            path: path.to_owned(),
+            flushed,
+            previous: 0,
             left: file.metadata()?.len(),
             file: BufReader::with_capacity(BUFFER_BYTES, file),
             batch: Vec::new(),
@@ -148,6 +159,14 @@ impl Reader {
     ) -> io::Result<u64> {
         let mut whole = 0;
         while let Some(seqno) = self.batch()?.filter(|it| Some(*it) > *last) {
+            if self.previous > self.flushed.max(last.unwrap_or(0)) && !mutant!(JournalGapIgnored) {
+                // Within a file, the batch itself is misplaced.
+                if whole > 0 {
+                    break;
+                }
+                let path = self.path.display();
+                return Err(invalid(format!("the batch before {path} is missing")));
+            }
             (*last, whole) = (Some(seqno), whole + self.batch.len() as u64);
             keep(&self.batch)?;
             let copy = |part: &Range<usize>| Bytes::copy_from_slice(&self.batch[part.clone()]);
@@ -192,6 +211,12 @@ impl Reader {
             magic if magic == MAGIC => &self.batch[..at],
             magic if magic == MAGIC_OF_FORMAT_2 => &self.batch[START_BYTES..at],
             _ => return Ok(None),
+        };
+        let is_linked = covered.len() == at && !self.operations.is_empty();
+        self.previous = if is_linked {
+            self.number(START_BYTES + 3, 8)
+        } else {
+            0
         };
         // No checksum covers it in format 2, and the next numbers must not overflow.
         let seqno = Some(self.number(5, 8)).filter(|it| *it < 1 << 62);
