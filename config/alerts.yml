@@ -100,6 +100,13 @@ groups:
           description: "`minidynamo status` names the file and its replicas."
           manual: docs/operating/troubleshooting.md#damaged-files
 
+      - alert: MinidynamoWrongContent
+        expr: minidynamo_wrong_replicas > 0 or increase(minidynamo_content_findings_total[1h]) > 0
+        annotations:
+          summary: A replica has failed the check of its content
+          description: "The cluster replaces it if another replica passes. `minidynamo status` says whether it still serves. Make a new backup afterwards."
+          manual: docs/operating/troubleshooting.md#wrong-content
+
       - alert: MinidynamoFilesUnchecked
         expr: time() - (minidynamo_store_checked_timestamp_seconds > 0) > 15 * 86400
         for: 1h

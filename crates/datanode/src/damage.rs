@@ -3,15 +3,17 @@
 //! A replica is *damaged* while a hole overlaps its keys. The store needs a while to confirm a hole,
 //! and a consistent read can't wait for that. So a replica whose read has failed is *suspect* at
 //! once. Both avoid leading, but only a damaged one is reported and replaced.
+//! A replica that a [check of its content](crate::content) has withdrawn counts as damaged too.
 
-use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use api::v1::FileChecks;
 use model::ShardId;
 use parking_lot::Mutex;
-use storage::state::Finding;
-use tokio::sync::Notify;
+use storage::meta::Mismatch;
+use storage::state::{Finding, Soundness};
+use tokio::sync::{Notify, watch};
 
 use crate::operation::ShardResult;
 
@@ -28,6 +30,15 @@ pub(crate) struct Damage {
     unsound: Mutex<BTreeSet<ShardId>>,
     /// Whether there are any, so that most writes need no lock.
     has_unsound: AtomicBool,
+    /// What the store has last said.
+    pub(crate) soundness: watch::Sender<Soundness>,
+    /// Those of the started replicas. Only [`Self::set_mismatch`] changes them.
+    pub(crate) mismatches: watch::Sender<BTreeMap<ShardId, Mismatch>>,
+    /// Whether there are any, so that most reads need no lock.
+    has_mismatches: AtomicBool,
+    /// The checks of content with a verdict, and the mismatches that they have found.
+    pub(crate) content_checks: AtomicU64,
+    pub(crate) mismatches_found: AtomicU64,
 }
 
 impl Damage {
@@ -37,6 +48,28 @@ impl Damage {
             self.failed_reads.lock().insert(shard);
             self.news.notify_one();
         }
+    }
+
+    pub(crate) fn mismatch(&self, shard: ShardId) -> Option<Mismatch> {
+        self.has_mismatches.load(Ordering::Acquire).then_some(())?;
+        self.mismatches.borrow().get(&shard).cloned()
+    }
+
+    pub(crate) fn is_withdrawn(&self, shard: ShardId) -> bool {
+        self.mismatch(shard).is_some_and(|it| it.is_withdrawn)
+    }
+
+    pub(crate) fn set_mismatch(&self, shard: ShardId, mismatch: Option<Mismatch>) {
+        if self.mismatch(shard) == mismatch {
+            return;
+        }
+        self.mismatches.send_modify(|all| {
+            all.remove(&shard);
+            all.extend(mismatch.map(|it| (shard, it)));
+            self.has_mismatches
+                .store(!all.is_empty(), Ordering::Release);
+        });
+        self.news.notify_one();
     }
 
     pub(crate) fn is_unsound(&self, shard: ShardId) -> bool {

@@ -32,6 +32,7 @@ mod mutant;
 
 pub mod admission;
 pub mod applier;
+mod content;
 mod damage;
 pub mod device;
 pub mod disk_use;

@@ -22,7 +22,7 @@ use crate::operation::ShardResult;
 use crate::searches::Searches;
 use crate::splits::Splits;
 use crate::upkeep::board::Board;
-use crate::worker::{DataAge, not_hosted, stopped};
+use crate::worker::{DataAge, not_hosted, stopped, withdrawn};
 use shard::{Items, ReadError, ReadHandle, Retired, StateMachine};
 
 /// The number of checkpoints that a node remembers.
@@ -247,6 +247,7 @@ impl ReplicaReaders {
         EventualRead::Answered(match replica {
             None | Some(Replica::Unserved(_)) => Err(not_hosted()),
             Some(Replica::Stopped(detail)) => Err(stopped(&detail)),
+            Some(Replica::Serving(..)) if self.is_withdrawn(shard) => Err(withdrawn()),
             Some(Replica::Serving(_, DataAge::Behind { applied })) if !even_if_behind => {
                 Ok(behind(applied))
             }
@@ -268,7 +269,7 @@ impl ReplicaReaders {
         read: &Read,
         now_millis: u64,
     ) -> Option<ReadHandle> {
-        read.as_query()?;
+        read.as_query().filter(|_| !self.is_withdrawn(shard))?;
         let replicas = self.shared.replicas.read();
         let Replica::Serving(reader, age) = replicas.get(&shard)? else {
             return None;
@@ -367,9 +368,16 @@ impl ReplicaReaders {
         found.filter_map(Replica::reader).cloned().collect()
     }
 
-    /// A replica, if it is readable.
+    /// A replica, if it is readable. A withdrawn one is not, unless it has already split: its children
+    /// wait for its copy, which compares the hash itself.
     pub(crate) fn get(&self, shard: ShardId) -> Option<ReadHandle> {
-        self.shared.replicas.read().get(&shard)?.reader().cloned()
+        let reader = self.shared.replicas.read().get(&shard)?.reader().cloned();
+        reader.filter(|it| !self.is_withdrawn(shard) || it.retired().is_some())
+    }
+
+    /// Whether a [check](crate::content) has taken the replica out of service.
+    pub(crate) fn is_withdrawn(&self, shard: ShardId) -> bool {
+        self.board().damage.is_withdrawn(shard) && !mutant!(WithdrawnReplicaReads)
     }
 
     pub(crate) fn splits(&self) -> &Arc<Splits> {

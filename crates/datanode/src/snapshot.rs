@@ -11,5 +11,6 @@ mod send;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use pace::Pace;
 pub use receive::Receiver;
 pub use send::Sender;

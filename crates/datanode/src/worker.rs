@@ -56,8 +56,8 @@ use model::{NodeId, ShardId};
 pub(crate) use self::group::no_leader;
 use self::group::{Group, Installing, Running};
 pub use self::input::{Applied, Callback, Held, Input, MemberChange, Room};
-pub use self::output::{ApplyJob, DataAge, LogWrite, Outputs, SendSnapshot};
-pub(crate) use self::requests::{cancelled, not_hosted, stopped};
+pub use self::output::{ApplyJob, CheckResult, DataAge, LogWrite, Outputs, SendSnapshot};
+pub(crate) use self::requests::{cancelled, not_hosted, stopped, withdrawn};
 use self::state::Turn;
 pub use self::state::Worker;
 pub(crate) use self::status::has_seal_to_apply;
@@ -181,6 +181,7 @@ impl Worker {
             } => {
                 self.with_running(shard, turn, |group| {
                     (group.items, group.bytes, group.is_retired) = (items, bytes, is_retired);
+                    group.is_withdrawn = false;
                 });
                 self.snapshot_installed(shard, index, term, membership, answer, turn);
             }
@@ -225,6 +226,10 @@ impl Worker {
             Input::WrongClock(_) if mutant!(WrongClockLeads) => {}
             Input::WrongClock(wrong) => self.disks.wrong_clock = wrong,
             Input::Unsound(shards) => self.set_unsound(shards, turn),
+            Input::Withdrawn {
+                shard,
+                is_withdrawn,
+            } => self.set_withdrawn(shard, is_withdrawn, turn),
             Input::StopDamaged {
                 shard,
                 version,
@@ -266,6 +271,8 @@ impl Worker {
                 group.regular_checkpoint(now.monotonic_millis, tuning.checkpoint_interval_millis);
                 if leaving {
                     group.hand_over_to(|_| true);
+                } else if group.is_withdrawn {
+                    group.hand_over_withdrawn(ticks, &tuning);
                 } else {
                     group.return_leadership(
                         tuning.preferred_leader_ticks,

@@ -14,6 +14,9 @@
 //! | `x` `y` `y` | ours differs: this replica must stop |
 //! | `x` `y` `z` | no majority |
 //!
+//! A replica that is known to have wrong content [abstains](ContentComparison::abstention). The
+//! others then decide among themselves, so two replicas with the same loss can't outvote the third.
+//!
 //! A verdict remains valid until a later index gives another one. So a shard without a majority of
 //! equal hashes accepts writes again when its replicas agree at a later checkpoint. Reports that
 //! are still arriving don't reset an earlier verdict.
@@ -92,6 +95,12 @@ impl ContentComparison {
         self.verdict().clone()
     }
 
+    /// What a replica reports in place of its hash. Each node has its own, because release 0.4.0
+    /// takes it for a hash.
+    pub fn abstention(node: NodeId) -> ContentHash {
+        ContentHash(!u128::from(node.0))
+    }
+
     /// The current verdict.
     pub fn verdict(&self) -> &Verdict {
         &self.standing.1
@@ -117,8 +126,11 @@ impl ContentComparison {
     }
 
     fn judge(&self, reports: &BTreeMap<NodeId, ContentHash>) -> Verdict {
-        let majority = self.voters.len() / 2 + 1;
         let missing = self.voters.len() - reports.len();
+        let mut votes = reports.clone();
+        votes.retain(|node, hash| *hash != Self::abstention(*node));
+        let (reports, electorate) = (&votes, votes.len() + missing);
+        let majority = electorate / 2 + 1;
         let count = |hash: &ContentHash| reports.values().filter(|other| *other == hash).count();
         let Some((hash, most)) = reports
             .values()

@@ -8,6 +8,7 @@
 //! | [`Key::Replica`] | 12 zeros, `00`, shard (12) |
 //! | [`Key::Settings`] | 12 zeros, `01`, table (8) |
 //! | [`Key::Generation`] | shard (12), `00` |
+//! | [`Key::Check`] | shard (12), `00`, `01` |
 //! | [`Key::Meta`] | shard (12), `01`, generation (4), `00` |
 //! | [`Key::Requests`] | shard (12), `01`, generation (4), `01`, index (8) |
 //! | [`Key::Item`] | shard (12), `01`, generation (4), `02`, key hash (8), length of the partition key (2), partition key, sort key |
@@ -54,6 +55,8 @@ const NODE_REPLICA: u8 = 0;
 const NODE_SETTINGS: u8 = 1;
 /// Tag of [`Key::Generation`] after a shard's prefix.
 const SHARD_POINTER: u8 = 0;
+/// Tag of [`Key::Check`] after the pointer.
+const POINTER_CHECK: u8 = 1;
 /// Tag of all keys of a generation after a shard's prefix.
 const SHARD_GENERATION: u8 = 1;
 /// Kind of [`Key::Meta`] after a generation's prefix.
@@ -100,6 +103,12 @@ pub enum Key {
     ///
     /// `shard 12, 00`
     Generation(ShardId),
+    /// The checks of the current generation: a [`CheckRecord`](crate::meta::CheckRecord). It lies in
+    /// the range of the [`pointer()`], which each switch drops. Release 0.4.0 never reads it, and
+    /// drops it too.
+    ///
+    /// `shard 12, 00, 01`
+    Check(ShardId),
     /// The metadata of a generation: a [`ShardMeta`](crate::meta::ShardMeta).
     ///
     /// `shard 12, 01, generation 4, 00`
@@ -226,6 +235,9 @@ impl Key {
                 bytes.push(SHARD_POINTER);
                 bytes.into()
             }
+            Self::Check(shard) => [&shard.to_bytes()[..], &[SHARD_POINTER, POINTER_CHECK]]
+                .concat()
+                .into(),
             Self::Meta { shard, generation } => {
                 in_generation(*shard, *generation, KIND_META, 0).into()
             }
@@ -287,6 +299,7 @@ impl Key {
         }
         let shard = not_reserved(prefix)?;
         match rest.tag()? {
+            SHARD_POINTER if bytes[rest.at..] == [POINTER_CHECK] => Ok(Self::Check(shard)),
             SHARD_POINTER => rest.end().map(|()| Self::Generation(shard)),
             SHARD_GENERATION => {
                 let generation = u32::from_be_bytes(rest.array()?);

@@ -9,6 +9,7 @@
 //! | [`PreparedRecord`] | [`Key::Prepared`](crate::keys::Key::Prepared) | exists from the prepare of a transaction to its decision |
 //! | [`TokenRecord`] | [`Key::Token`](crate::keys::Key::Token) | by the transaction that uses the token |
 //! | [`ReplicaRecord`] | [`Key::Replica`](crate::keys::Key::Replica) | when a replica is created or destroyed |
+//! | [`CheckRecord`] | [`Key::Check`](crate::keys::Key::Check) | after each check of a replica's content |
 //! | [`SettingsRecord`] | [`Key::Settings`](crate::keys::Key::Settings) | when a table's settings change; removed with its last replica |
 //!
 //! `ShardMeta` is in the same atomic batch as the items. So even after a crash the store never has
@@ -22,6 +23,7 @@
 //! * [`ContentHash`] finds replicas that diverged because of a bug or damage. It doesn't protect
 //!   against collisions that an attacker creates on purpose.
 
+mod check;
 mod content;
 mod deletes;
 mod remembered;
@@ -32,6 +34,7 @@ use model::{
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
+pub use check::{CheckRecord, Mismatch};
 pub use content::ContentHash;
 pub use deletes::RecentDeletes;
 pub use remembered::{Rejection, Remembered};
@@ -316,6 +319,7 @@ macro_rules! record {
 record!(ShardMeta, "shard", 5, &[0]);
 record!(ReplicaRecord, "replica", 6, &[0, 0]);
 record!(SettingsRecord, "settings", 1);
+record!(CheckRecord, "check", 1);
 record!(RequestBlock, "request", 4);
 record!(ResponseBlock, "response", 1);
 record!(PreparedRecord, "prepared transaction", 2);

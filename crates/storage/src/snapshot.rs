@@ -57,7 +57,7 @@ pub use generation::{
 };
 pub use sink::{Received, SnapshotSink};
 pub use source::SnapshotSource;
-pub use verify::{Verified, verify_shard};
+pub use verify::{Verified, Verifier, verify_shard};
 
 use model::ShardId;
 

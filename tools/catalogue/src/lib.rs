@@ -536,6 +536,36 @@ catalogue! {
         needs: "a bad block on a leader",
         caught_by: Test("datanode"),
     }
+    WithdrawnWithoutPeer "withdrawn-without-peer" {
+        mistake: "A replica that fails the check of content is withdrawn, although no peer has passed.",
+        violates: "a bug in the check ends no shard",
+        needs: "a check that fails on all replicas",
+        caught_by: Test("router"),
+    }
+    WithdrawnReplicaReads "withdrawn-replica-reads" {
+        mistake: "A withdrawn replica answers eventual reads.",
+        violates: "a wrong replica never serves",
+        needs: "lost items on one replica",
+        caught_by: Test("router"),
+    }
+    MismatchForgotten "mismatch-forgotten" {
+        mistake: "A withdrawn replica serves again after a restart.",
+        violates: "a wrong replica never serves",
+        needs: "lost items on one replica, and a restart",
+        caught_by: Test("router"),
+    }
+    WithdrawnReplicaCompares "withdrawn-replica-compares" {
+        mistake: "A withdrawn replica takes part in the comparison of hashes.",
+        violates: "it keeps voting, and outvotes no sound replica",
+        needs: "writes to lost items",
+        caught_by: Test("datanode"),
+    }
+    OutdatedCheckCounts "outdated-check-counts" {
+        mistake: "The result of a check counts although the state or its verdict has changed meanwhile.",
+        violates: "a wrong replica never serves",
+        needs: "two checks at once, or a snapshot during one",
+        caught_by: Test("datanode"),
+    }
     LateStopObeyed "late-stop-obeyed" {
         mistake: "A damaged replica stops for its replacement although its group's configuration has changed since the request.",
         violates: "a repair leaves a shard its majority",
@@ -1865,6 +1895,72 @@ catalogue! {
         mistake: "A drop ends although a table has not applied it.",
         violates: "a read returns the last write",
         needs: "a flush after a drop",
+        caught_by: Test("storage"),
+    }
+    ForeignBlockBelieved "foreign-block-believed" {
+        mistake: "A read believes any block with a right checksum.",
+        violates: "damage gives the right answer or an error",
+        needs: "a misplaced block of the same length",
+        caught_by: Test("storage"),
+    }
+    BlocksUnstamped "blocks-unstamped" {
+        mistake: "The blocks of all tables end with the same number.",
+        violates: "damage gives the right answer or an error",
+        needs: "a stale block with the same length and last key",
+        caught_by: Test("storage"),
+    }
+    MergeIgnoresChecksum "merge-ignores-checksum" {
+        mistake: "A merge does not compare the checksums of the files that it reads.",
+        violates: "damage gives the right answer or an error",
+        needs: "a stale block in a table without stamps",
+        caught_by: Test("storage"),
+    }
+    RepairTrustsScan "repair-trusts-scan" {
+        mistake: "A repair reads a damaged table without its intact index.",
+        violates: "damage gives the right answer or an error",
+        needs: "a stale block in a table without stamps",
+        caught_by: Test("storage"),
+    }
+    JournalGapIgnored "journal-gap-ignored" {
+        mistake: "A start accepts a journal whose predecessor has lost its last batches.",
+        violates: "a crash leaves a prefix of the writes",
+        needs: "a disk that ignores a sync, and a crash during a flush",
+        caught_by: Test("storage"),
+    }
+    ReplayKeepsFirstRange "replay-keeps-first-range" {
+        mistake: "A start replays only the first range of a drop.",
+        violates: "dropped keys never come back",
+        needs: "a crash after a drop of several ranges",
+        caught_by: Test("storage"),
+    }
+    StaleHalfWins "stale-half-wins" {
+        mistake: "A start takes the first intact half of the list, although the second is newer.",
+        violates: "the list survives one bad sector",
+        needs: "a stale sector",
+        caught_by: Test("storage"),
+    }
+    StartRemovesBeforeReplay "start-removes-before-replay" {
+        mistake: "A start removes unlisted tables before it has checked the journals.",
+        violates: "a refused start keeps all files",
+        needs: "an outdated list",
+        caught_by: Test("storage"),
+    }
+    TreeUnchecked "tree-unchecked" {
+        mistake: "The store lists a new tree without a check.",
+        violates: "a bug in a merge removes no file",
+        needs: "a bug in the plan or the installation of a merge",
+        caught_by: Test("storage"),
+    }
+    MergeDropsItems "merge-drops-items" {
+        mistake: "Merges lose an eighth of the items.",
+        violates: "a replica stores what it has applied",
+        needs: "a merge",
+        caught_by: Test("router"),
+    }
+    ReadErrorIsVerdict "read-error-is-verdict" {
+        mistake: "The check of content takes a failed read for the end of the items.",
+        violates: "a replica with a hole serves its other items",
+        needs: "a bad block",
         caught_by: Test("storage"),
     }
     HoleNotAsked "hole-not-asked" {

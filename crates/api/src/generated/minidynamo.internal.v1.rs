@@ -680,6 +680,8 @@ pub struct VerifyRequest {
     pub table: u64,
     #[prost(uint32, tag = "2")]
     pub shard: u32,
+    /// 0 asks for a check of the present content, for a peer that has failed its own. `index` is then
+    /// the applied index if it passes, or else 0. Release 0.4.0 always answers 0.
     #[prost(fixed64, tag = "3")]
     pub verify_id: u64,
 }

@@ -916,6 +916,31 @@ pub struct FileChecks {
     /// All that await their repair, and the latest repaired ones. The oldest is first.
     #[prost(message, repeated, tag = "3")]
     pub findings: ::prost::alloc::vec::Vec<DamagedFile>,
+    /// The replicas whose last check of content has failed.
+    #[prost(message, repeated, tag = "4")]
+    pub wrong_replicas: ::prost::alloc::vec::Vec<WrongReplica>,
+    /// Since the node's start: the checks of a replica's content, and the wrong replicas that they found.
+    #[prost(uint64, tag = "5")]
+    pub content_checks: u64,
+    #[prost(uint64, tag = "6")]
+    pub wrong_found: u64,
+}
+/// A replica whose stored items differ from those that it has applied.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WrongReplica {
+    #[prost(string, tag = "1")]
+    pub table: ::prost::alloc::string::String,
+    #[prost(fixed64, tag = "2")]
+    pub table_id: u64,
+    #[prost(uint32, tag = "3")]
+    pub shard: u32,
+    #[prost(string, tag = "4")]
+    pub detail: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "5")]
+    pub found_at_millis: u64,
+    /// Another replica has passed the check. So this one serves nothing, and will be replaced.
+    #[prost(bool, tag = "6")]
+    pub withdrawn: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DamagedFile {

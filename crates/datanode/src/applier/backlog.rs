@@ -126,6 +126,7 @@ fn weight(job: &ApplyJob) -> usize {
         ApplyJob::Open { .. }
         | ApplyJob::Install { .. }
         | ApplyJob::Serve { .. }
+        | ApplyJob::Checked { .. }
         | ApplyJob::Condemn { .. }
         | ApplyJob::Close { .. } => OPERATION,
     }

@@ -6,13 +6,16 @@ use model::{
 };
 use parking_lot::Mutex;
 use shard::testing::{self, ColdStore, entry, transfer};
+use storage::meta::{CheckRecord, Mismatch};
 use storage::state::MemoryStore;
 
 use super::*;
+use crate::content::record_of;
 use crate::failure::FailureKind;
 use crate::operation::tests::Collected;
 use crate::operation::{ReplySink, ShardResult};
 use crate::testing::{ManualClock, SlowStore};
+use crate::worker::CheckResult;
 
 const SHARD: ShardId = ShardId {
     table: TableId(1),
@@ -458,9 +461,53 @@ fn the_time_for_a_backlog_adds_up_over_its_turns() {
     assert_eq!(millis, [2, 4, 6, 2]);
 }
 
+#[test]
+fn a_check_counts_only_for_the_generation_and_the_verdict_that_it_began_with() {
+    let mut applier = with_an_item();
+    let wrong = Mismatch {
+        detail: String::new(),
+        found_millis: 0,
+        index: 1,
+        is_withdrawn: true,
+    };
+    for (generation, was_wrong, is_wrong, expected) in [
+        (2, false, true, false),
+        (1, false, true, true),
+        (1, false, false, true),
+        (1, true, false, false),
+        (1, true, true, false),
+    ] {
+        let [before, mismatch] = [was_wrong, is_wrong].map(|it| it.then(|| wrong.clone()));
+        let record = CheckRecord {
+            mismatch,
+            ..CheckRecord::default()
+        };
+        applier.record_check(
+            SHARD,
+            CheckResult {
+                generation,
+                before,
+                record,
+            },
+        );
+        let (stored, answers) = (
+            record_of(&*applier.store, SHARD).unwrap(),
+            Arc::new(Answers::default()),
+        );
+        ask(&mut applier, &answers, [get()]);
+        assert_eq!(stored.mismatch.is_some(), expected);
+        assert_eq!(answers.0.lock()[0].is_err(), expected);
+        assert_eq!(applier.readers.get(SHARD).is_none(), expected);
+    }
+}
+
 #[cfg(feature = "mutants")]
 #[test]
 fn the_mutants_are_noticed() {
+    assert!(mutants::is_noticed(
+        mutants::Mutant("OutdatedCheckCounts"),
+        a_check_counts_only_for_the_generation_and_the_verdict_that_it_began_with
+    ));
     assert!(mutants::is_noticed(
         mutants::Mutant("ReadPassesEntries"),
         a_read_sees_what_gathered_before_it_and_nothing_after_it

@@ -327,6 +327,12 @@ impl Common {
             workers: self.workers.clone(),
             snapshots: service.receiver.clone(),
         };
+        let (content, hosted) = (service.content_checks(), replicas.clone());
+        let checking = async move {
+            content
+                .run(|| async { hosted.lock().await.creation_times() })
+                .await
+        };
         let sampler = Sampler {
             store: self.store.clone(),
             log: runtime.log_activity.clone(),
@@ -350,6 +356,7 @@ impl Common {
                 never = sweeping => match never {},
                 never = sampler.run() => match never {},
                 never = holes.run() => match never {},
+                never = checking => match never {},
             }
         });
     }

@@ -43,12 +43,16 @@ impl HoleWatcher {
             (FileChecks::default(), BTreeMap::<ShardId, Instant>::new());
         loop {
             let soundness = self.store.soundness();
+            if *damage.soundness.borrow() != soundness {
+                damage.soundness.send_replace(soundness.clone());
+            }
             let is_due = checks.unrepaired().next().is_some() && seen_at.elapsed() >= DROP_EVERY;
             if (is_due || soundness != seen)
                 && let Some(next) = self.examine(&soundness, &checks).await
             {
                 (seen, seen_at, checks) = (soundness, Instant::now(), next);
             }
+            report::set_content(&mut checks, damage, &self.readers.splits().tables.borrow());
             let failed = std::mem::take(&mut *damage.failed_reads.lock());
             suspects.extend(failed.into_iter().map(|shard| (shard, Instant::now())));
             let mut unsound = checks.damaged_shards();

@@ -25,7 +25,7 @@ use raft::{HardState, Index, Replica, ReplicaId, Restored, Term};
 use storage::Fault;
 use storage::keys::{self, Key};
 use storage::log::{LogEntry, LogError, LogReader, Read, RecoveredGroup};
-use storage::meta::{ReplicaRecord, ReplicaState};
+use storage::meta::{Mismatch, ReplicaRecord, ReplicaState};
 use storage::state::{StateStore, StoreError};
 
 use crate::failure::Failed;
@@ -48,6 +48,7 @@ pub(super) struct Ready {
     pub(super) machine: Box<StateMachine>,
     /// The approximate size of its log, in bytes.
     pub(super) log_bytes: u64,
+    pub(super) mismatch: Option<Mismatch>,
 }
 
 /// Why a replica, or the whole directory, can't be used.
@@ -184,6 +185,7 @@ fn restore(
         replica,
         machine: Box::new(machine),
         log_bytes,
+        mismatch: crate::content::record_of(&**store, shard)?.mismatch,
     })
 }
 

@@ -271,7 +271,7 @@ impl Replicas {
         };
         self.hands.readers.splits().add_replica(shard, &held.record);
         match held.dormant.take() {
-            Some(Ok(ready)) => join_worker(&self.hands.workers, shard, ready),
+            Some(Ok(ready)) => join_worker(&self.hands, shard, ready),
             Some(Err(detail)) => self
                 .hands
                 .workers
@@ -392,9 +392,10 @@ impl Replicas {
             replica: Box::new(replica),
             machine: Box::new(machine),
             log_bytes: 0,
+            mismatch: None,
         };
         self.hands.readers.splits().add_replica(shard, &record);
-        join_worker(&self.hands.workers, shard, ready);
+        join_worker(&self.hands, shard, ready);
         let held = Held {
             standing: Standing::Running,
             record,
@@ -690,12 +691,15 @@ impl Replicas {
     }
 }
 
-fn join_worker(workers: &Workers, shard: ShardId, ready: Ready) {
+fn join_worker(hands: &Hands, shard: ShardId, ready: Ready) {
     let Ready {
         mut replica,
         machine,
         log_bytes,
+        mismatch,
     } = ready;
+    let (workers, damage) = (&hands.workers, &hands.readers.board().damage);
+    damage.set_mismatch(shard, mismatch.filter(|_| !mutant!(MismatchForgotten)));
     replica.elect_early();
     let meta = machine.meta();
     // Placement puts the preferred leader first. All replicas have the voters in the same order. An
@@ -706,6 +710,7 @@ fn join_worker(workers: &Workers, shard: ShardId, ready: Ready) {
         items: meta.items,
         bytes: meta.bytes,
         is_retired: machine.retired().is_some(),
+        is_withdrawn: damage.is_withdrawn(shard),
         log_bytes,
     };
     workers.apply(shard, ApplyJob::Open { machine });

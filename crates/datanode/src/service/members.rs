@@ -10,14 +10,15 @@ use api::internal::{
 use model::ShardId;
 use raft::{Learner, Member, ReplicaId};
 use storage::keys;
+use storage::meta::Mismatch;
 use storage::snapshot::load_meta;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tonic::Status;
 
 use super::Service;
-use crate::damage;
 use crate::worker::{Input, MemberChange};
+use crate::{content, damage};
 
 impl Service {
     pub(super) async fn expect_replica(&self, request: ExpectRequest) -> ExpectResponse {
@@ -35,10 +36,11 @@ impl Service {
         }
     }
 
-    /// Has the worker stop a replica with a hole, if the disk can take its successor.
+    /// Has the worker stop a damaged replica, if the disk can take its successor.
     fn stop_damaged(&self, shard: ShardId, version: u64) {
         let is_short = self.readers.board().space_is_short.load(Ordering::Relaxed);
-        if let Some(detail) = self.hole_in(shard).filter(|_| !is_short) {
+        let mismatch = self.readers.board().damage.mismatch(shard);
+        if let Some(detail) = self.damage_in(shard, mismatch).filter(|_| !is_short) {
             self.workers.send(
                 shard,
                 Input::StopDamaged {
@@ -50,9 +52,10 @@ impl Service {
         }
     }
 
-    fn hole_in(&self, shard: ShardId) -> Option<String> {
+    fn damage_in(&self, shard: ShardId, mismatch: Option<Mismatch>) -> Option<String> {
         let soundness = self.store.soundness();
-        soundness.hole_in(&keys::shard(shard)).map(damage::describe)
+        let hole = soundness.hole_in(&keys::shard(shard)).map(damage::describe);
+        hole.or(mismatch.filter(|it| it.is_withdrawn).map(|it| it.detail))
     }
 
     pub(super) async fn change_group(
@@ -96,12 +99,17 @@ impl Service {
             let limit = Duration::from_millis(request.check_millis.into());
             let _ = timeout(limit, self.check_files(shard)).await;
         }
-        let found = self
-            .offload
-            .run(move || load_meta(&*store.view(), shard).ok()?);
+        let found = self.offload.run(move || {
+            let record = content::record_of(&*store, shard).unwrap_or_default();
+            (
+                load_meta(&*store.view(), shard).ok().flatten(),
+                record.mismatch,
+            )
+        });
+        let (meta, mismatch) = found.await.unwrap_or_default();
         StoredResponse {
-            bytes: found.await.ok().flatten().map(|(_, meta)| meta.bytes),
-            damage: self.hole_in(shard).unwrap_or_default(),
+            bytes: meta.map(|(_, meta)| meta.bytes),
+            damage: self.damage_in(shard, mismatch).unwrap_or_default(),
         }
     }
 }

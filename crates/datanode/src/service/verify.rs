@@ -1,45 +1,56 @@
 //! `Verify`: returns the content hash of a replica at a checkpoint.
 //!
-//! Each write updates the replica's hash. Before this call returns the hash, it reads and hashes
-//! all stored data again and compares the result. So the hash also confirms the data on disk.
+//! Each write updates the replica's hash. Before this call returns the hash, it
+//! [checks the content](crate::content). So the hash also confirms the data on disk.
 //! Caches could hide a bad block from that read, so the store first checks the replica's files.
 
 use api::internal::{VerifyRequest, VerifyResponse};
 use api::{Error, Reason};
 use bytes::Bytes;
+use environment::Priority;
 use model::ShardId;
 use storage::Fault;
 use storage::keys;
-use storage::snapshot::{SnapshotError, verify_shard};
+use storage::snapshot::SnapshotError;
 use storage::state::StoreError;
 use tonic::Status;
 
 use super::Service;
+use crate::content::ContentChecks;
 use crate::damage;
 
 impl Service {
+    pub(crate) fn content_checks(&self) -> ContentChecks {
+        ContentChecks {
+            links: self.links.clone(),
+            store: self.store.clone(),
+            workers: self.workers.clone(),
+        }
+    }
+
     pub(super) async fn verify_replica(
         &self,
         request: VerifyRequest,
     ) -> Result<VerifyResponse, Status> {
         let shard = ShardId::new(request.table, request.shard);
+        let content = self.content_checks();
+        if request.verify_id == 0 {
+            return Ok(VerifyResponse {
+                index: content.check_for_peer(shard).await.unwrap_or(0),
+                ..VerifyResponse::default()
+            });
+        }
         let Some(checkpoint) = self.readers.checkpoint(shard, request.verify_id) else {
             return Ok(VerifyResponse::default());
         };
         self.check_files(shard).await?;
-        let store = self.store.clone();
-        let verify = move || verify_shard(store.view(), shard);
-        let verified = self.offload.run(verify).await;
-        let verified = match verified {
-            Ok(Ok(verified)) => verified,
-            Ok(Err(SnapshotError::Store(error))) => return Err(unreadable(&error)),
-            Ok(Err(error)) => return Err(corrupt(error)),
-            Err(error) => return Err(Status::aborted(error.to_string())),
+        let verified = match content.check(shard, Priority::Repair).await {
+            Ok(verified) => verified,
+            Err(SnapshotError::Store(error)) => return Err(unreadable(&error)),
+            Err(error) => return Err(corrupt(error)),
         };
-        if !verified.agrees() {
-            return Err(corrupt(
-                "the stored data differs from the data that was applied",
-            ));
+        if let Some(difference) = verified.difference() {
+            return Err(corrupt(difference));
         }
         Ok(VerifyResponse {
             index: checkpoint.index,

@@ -1,4 +1,4 @@
-//! Lets one side of a snapshot give way to clients, but only for a part of its time.
+//! Lets one side of a snapshot, or an urgent check, give way to clients for a part of its time.
 //!
 //! The leader keeps a limited amount of log for the follower. A snapshot that always waited for its
 //! turn could be outrun by the clients to whom it gives way, and would have to begin again.
@@ -14,13 +14,13 @@ const PARTS: u32 = 4;
 const LONGEST_WAIT: Duration = Duration::from_secs(1);
 
 /// See the [module](self).
-pub(super) struct Pace {
+pub(crate) struct Pace {
     begun: Instant,
     waited: Duration,
 }
 
 impl Pace {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             begun: Instant::now(),
             waited: Duration::ZERO,
@@ -28,7 +28,7 @@ impl Pace {
     }
 
     /// Waits before a chunk. After `None` the chunk goes on without a slice.
-    pub(super) async fn slice(&mut self, scheduler: &Scheduler) -> Option<Slice> {
+    pub(crate) async fn slice(&mut self, scheduler: &Scheduler) -> Option<Slice> {
         self.wait(scheduler.background(Priority::Repair)).await
     }
 

@@ -68,7 +68,7 @@ impl Links {
     }
 
     /// The nodes of a listed shard.
-    fn place(&self, shard: ShardId) -> Option<Vec<NodeId>> {
+    pub(crate) fn place(&self, shard: ShardId) -> Option<Vec<NodeId>> {
         let tables = self.tables.borrow();
         Some(tables.get(&shard.table)?.shard(shard.number)?.nodes.clone())
     }

@@ -4,6 +4,8 @@
 //! exactly that entry and sends it to the others. If a majority has a different hash, the replica
 //! stops permanently, even after restarts. If no hash can reach a majority, it is unknown which
 //! replicas are right. The shard then refuses writes and consistent reads.
+//!
+//! A withdrawn replica answers each hash with an abstention, and never stops for a difference.
 
 use model::{Command, NodeId, ShardId};
 use storage::meta::ContentHash;
@@ -12,9 +14,13 @@ use super::group::{Group, Proposal, Running};
 use super::output::ApplyJob;
 use super::state::{Turn, Worker, peers};
 use crate::wire::PeerMessage;
-use shard::Verdict;
+use shard::{ContentComparison, Verdict};
 
 impl Running {
+    fn abstains(&self) -> bool {
+        self.is_withdrawn && !mutant!(WithdrawnReplicaCompares)
+    }
+
     /// Proposes the leader's regular checkpoint if anything has changed since the last one.
     pub(super) fn regular_checkpoint(&mut self, now_millis: u64, interval_millis: u64) {
         // While the contents are distrusted nothing changes, and only another comparison can end
@@ -43,6 +49,9 @@ impl Worker {
         let Some(Group::Running(group)) = self.groups.get(&shard) else {
             return;
         };
+        if group.abstains() {
+            return;
+        }
         for node in peers(group, self.node) {
             let frame = turn.outputs.send.entry(node).or_default();
             frame.push((shard, PeerMessage::Content { index, hash }));
@@ -61,6 +70,14 @@ impl Worker {
         let Some(Group::Running(group)) = self.groups.get_mut(&shard) else {
             return;
         };
+        if group.abstains() {
+            if hash != ContentComparison::abstention(from).0 {
+                let hash = ContentComparison::abstention(self.node).0;
+                let frame = turn.outputs.send.entry(from).or_default();
+                frame.push((shard, PeerMessage::Content { index, hash }));
+            }
+            return;
+        }
         match group.content.report(from, index, ContentHash(hash)) {
             Verdict::Undecided => {}
             Verdict::Agree => group.distrust = None,

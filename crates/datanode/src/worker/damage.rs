@@ -2,14 +2,19 @@
 //!
 //! Such a leader hands over to a sound follower. Such a follower reports [`Fitness::Damaged`], so it
 //! is not handed the leadership. Without a sound follower, the leader stays.
+//!
+//! A [withdrawn](crate::content) replica also votes, logs and applies. But it serves nothing, so it
+//! hands over to any follower.
 
 use std::collections::BTreeSet;
 
-use model::ShardId;
-use raft::{Fitness, FollowerState};
+use model::{NodeId, ShardId};
+use raft::{Fitness, FollowerProgress, FollowerState};
+use shard::ContentComparison;
 
-use super::group::Group;
+use super::group::{Group, Running};
 use super::state::{Turn, Worker};
+use crate::tuning::Tuning;
 
 impl Worker {
     pub(super) fn set_unsound(&mut self, shards: BTreeSet<ShardId>, turn: &mut Turn) {
@@ -25,6 +30,21 @@ impl Worker {
         }
     }
 
+    pub(super) fn set_withdrawn(&mut self, shard: ShardId, is_withdrawn: bool, turn: &mut Turn) {
+        let node = self.node;
+        self.with_running(shard, turn, |group| {
+            group.is_withdrawn = is_withdrawn;
+            if is_withdrawn {
+                // Its comparisons with the others prove nothing.
+                let voters = group.replica.membership().voters.iter();
+                group.content =
+                    ContentComparison::new(voters.map(|it| NodeId(it.node)).collect(), node);
+                group.distrust = None;
+                group.replica.wake();
+            }
+        });
+    }
+
     /// Called once per tick. A quiesced leader learns nothing new about its followers.
     pub(super) fn hand_over_unsound(&mut self, turn: &mut Turn) {
         for shard in &self.unsound & &self.awake {
@@ -37,12 +57,7 @@ impl Worker {
             if group.quarantined || mutant!(DamagedLeaderStays) {
                 return;
             }
-            // Writes pause during a transfer, and this leader has no snapshot for one that lags.
-            let learner = group.learner();
-            group.hand_over_to(|it| {
-                let is_ready = it.state == FollowerState::Replicate && Some(it.id) != learner;
-                is_ready && it.fitness == Fitness::Leading
-            });
+            group.hand_over_to_sound();
         });
     }
 
@@ -61,6 +76,31 @@ impl Worker {
         let follows = group.leader().is_some() && !group.is_leader();
         if is_current && follows && !group.is_retired && !group.quarantined {
             self.stop(shard, detail, turn);
+        }
+    }
+}
+
+impl Running {
+    /// Writes pause during a transfer, and this leader has no snapshot for a follower that lags.
+    fn ready_followers(&self) -> impl Fn(&FollowerProgress) -> bool + use<> {
+        let learner = self.learner();
+        move |it| it.active && it.state == FollowerState::Replicate && Some(it.id) != learner
+    }
+
+    fn hand_over_to_sound(&mut self) {
+        let is_ready = self.ready_followers();
+        self.hand_over_to(|it| is_ready(it) && it.fitness == Fitness::Leading);
+    }
+
+    /// Called once per tick. A follower with a hole or a full disk still serves, but it looks like a
+    /// withdrawn one. So the leadership goes round in the order of ids, until it reaches such a one.
+    pub(super) fn hand_over_withdrawn(&mut self, ticks: u64, tuning: &Tuning) {
+        self.hand_over_to_sound();
+        if ticks.is_multiple_of(2 * u64::from(tuning.election_ticks)) {
+            let (own, followers) = (self.replica.id(), self.replica.progress().into_iter());
+            let ready = followers.filter(self.ready_followers()).map(|it| it.id);
+            let next = ready.min_by_key(|it| it.0.wrapping_sub(own.0));
+            self.hand_over_to(|it| Some(it.id) == next);
         }
     }
 }

@@ -153,6 +153,8 @@ pub enum Input {
     WrongClock(bool),
     /// All replicas of the node that may be unable to read a part of their state. They avoid leading.
     Unsound(BTreeSet<ShardId>),
+    /// A check of its content has taken a replica out of service, or back into it.
+    Withdrawn { shard: ShardId, is_withdrawn: bool },
     /// Stops a damaged replica for its replacement, if it follows a leader in this version of its
     /// group's configuration.
     StopDamaged {
@@ -188,6 +190,8 @@ pub struct Held {
     pub bytes: u64,
     /// Whether the shard was split.
     pub is_retired: bool,
+    /// Whether a check of its content has taken it out of service.
+    pub is_withdrawn: bool,
     /// The approximate size of its log in bytes. It includes applied entries, because the entries
     /// of earlier processes are compacted like all others.
     pub log_bytes: u64,

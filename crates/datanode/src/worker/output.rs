@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::{NodeId, Read, ShardId};
 use raft::{Entry, Fetch, Index, ReplicaId, Term};
 use storage::log::Record;
+use storage::meta::{CheckRecord, Mismatch};
 
 use super::input::Callback;
 use crate::operation::{Reply, Request};
@@ -107,6 +108,12 @@ pub enum ApplyJob {
     Serve { shard: ShardId, serving: bool },
     /// Calls a function between two entries. The node sends it directly.
     Call { shard: ShardId, call: MachineCall },
+    /// Records a check of the group's content, unless its result is outdated.
+    Checked {
+        shard: ShardId,
+        result: Box<CheckResult>,
+        answer: Callback<()>,
+    },
     /// Drops the group's state machine, and records that its content is wrong.
     Condemn { shard: ShardId, detail: String },
     /// Drops the group's state machine.
@@ -115,6 +122,15 @@ pub enum ApplyJob {
         /// Called when it is done.
         answer: Callback<()>,
     },
+}
+
+/// The result of a check of a replica's content.
+pub struct CheckResult {
+    /// The generation that was read.
+    pub generation: u32,
+    /// What was known when the check began.
+    pub before: Option<Mismatch>,
+    pub record: CheckRecord,
 }
 
 impl ApplyJob {
@@ -127,6 +143,7 @@ impl ApplyJob {
             | Self::Install { shard, .. }
             | Self::Call { shard, .. }
             | Self::Serve { shard, .. }
+            | Self::Checked { shard, .. }
             | Self::Condemn { shard, .. }
             | Self::Close { shard, .. } => *shard,
         }

@@ -118,7 +118,7 @@ const RETRY_TICKS: (u64, u64) = (20, 600);
 impl Running {
     /// Schedules a snapshot again that a follower did not accept, with back-off. The cause may
     /// last, and each attempt reads the whole state.
-    fn snapshot_failed(&mut self, to: ReplicaId, ticks: u64) {
+    pub(super) fn snapshot_failed(&mut self, to: ReplicaId, ticks: u64) {
         let was_fit = self.is_fit(to);
         let retry = self.retries.entry(to).or_default();
         let wait = (RETRY_TICKS.0 << retry.failures.min(10)).min(RETRY_TICKS.1);

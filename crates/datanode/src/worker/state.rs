@@ -161,6 +161,9 @@ impl Worker {
         let Some(Group::Running(group)) = self.groups.get_mut(&shard) else {
             return false;
         };
+        if group.is_withdrawn {
+            fitness = fitness.min(Fitness::Damaged);
+        }
         if group.witness.is_some() {
             fitness = fitness.min(Fitness::Following);
         }

@@ -59,7 +59,7 @@ impl Worker {
                 continue;
             };
             witness.waited_millis += self.tuning.tick_millis;
-            if follows && !group.replica.membership().is_stable() {
+            if follows && !group.replica.membership().is_stable() || group.is_withdrawn {
                 witness.waited_millis = 0;
             }
             let patience = if self.unsound.contains(&shard) {

@@ -79,7 +79,7 @@ macro_rules! settings {
         backlog_memory: crate::size::Size
     }};
     (@shared check_files_every $state:tt) => { settings! { @add $state
-        /// Read all files of the state store this often, to find damage. 0: never [default: 168h]
+        /// Check all files of the state store and all stored items this often. 0: never [default: 168h]
         #[arg(value_name = "DURATION", env = "MINIDYNAMO_CHECK_FILES_EVERY")]
         #[arg(value_parser = crate::duration::parse)]
         #[serde(serialize_with = "crate::duration::text::serialize")]

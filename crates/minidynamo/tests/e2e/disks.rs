@@ -139,3 +139,47 @@ async fn a_flipped_bit_is_named_and_repaired_while_all_items_can_be_read() {
         "{log}"
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_regular_check_finds_lost_items_and_their_replica_is_replaced() {
+    use storage::snapshot::{FIRST_GENERATION, stored_shards};
+    use storage::state::{LsmOptions, LsmStore, StateStore as _};
+
+    let mut cluster = ClusterOptions::new(0, 1).prepare().await;
+    for _ in 0..3 {
+        cluster.add_node(&["--check-files-every=1s"]);
+    }
+    cluster.start_all().await;
+    cluster.tables(0).create("people", 1, 3).await.unwrap();
+    cluster
+        .kv(0)
+        .put("people", "ada", "lovelace")
+        .await
+        .unwrap();
+    cluster.assert_verified("people").await;
+
+    cluster.nodes[0].terminate().await;
+    let store = LsmStore::open(&cluster.data_dir(0).join("store"), &LsmOptions::small()).unwrap();
+    let shard = stored_shards(&*store.view()).unwrap()[0];
+    store
+        .drop_ranges(&[storage::keys::items(shard, FIRST_GENERATION)])
+        .unwrap();
+    drop(store);
+    cluster.nodes[0].start().await;
+
+    eventually(
+        "the replica is replaced",
+        Duration::from_mins(1),
+        || async {
+            let log = cluster.nodes[0].stderr();
+            let steps = ["wrong content only votes", "a snapshot was received"];
+            steps
+                .iter()
+                .all(|it| log.contains(it))
+                .then_some(())
+                .ok_or(log)
+        },
+    )
+    .await;
+    cluster.assert_verified("people").await;
+}

@@ -8,6 +8,7 @@
     unreachable_pub
 )]
 
+mod content;
 mod controls;
 mod damage;
 mod data;

@@ -77,7 +77,7 @@ pub fn generation(shard: ShardId, generation: u32) -> KeyRange {
     start..end
 }
 
-/// The part of a shard's range before its generations. Its only key is the pointer.
+/// The part of a shard's range before its generations. It has the pointer and the record of checks.
 pub fn pointer(shard_id: ShardId) -> KeyRange {
     shard(shard_id).start..generation(shard_id, 0).start
 }

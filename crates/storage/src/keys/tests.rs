@@ -29,6 +29,7 @@ fn key() -> impl Strategy<Value = Key> {
         shard_id().prop_map(Key::Replica),
         shard_id().prop_map(|shard| Key::Settings(shard.table)),
         shard_id().prop_map(Key::Generation),
+        shard_id().prop_map(Key::Check),
         (shard_id(), generation_number())
             .prop_map(|(shard, generation)| Key::Meta { shard, generation }),
         (shard_id(), generation_number(), any::<u64>()).prop_map(|(shard, generation, index)| {
@@ -113,6 +114,7 @@ fn rank(key: &Key) -> impl Ord + use<> {
             (1, table.0, 0, Bytes::new(), Bytes::new()),
         ),
         Key::Generation(shard) => (1, *shard, 0, 0, none),
+        Key::Check(shard) => (1, *shard, 0, 1, none),
         Key::Meta { shard, generation } => (1, *shard, 1, *generation, none),
         Key::Requests {
             shard,
@@ -281,7 +283,7 @@ proptest! {
         let is_token = matches!(key, Key::Token { .. });
         let (in_shard, in_generation, is_requests, hash) = match &key {
             Key::Replica(_) | Key::Settings(_) => (None, None, false, None),
-            Key::Generation(shard) => (Some(*shard), None, false, None),
+            Key::Generation(shard) | Key::Check(shard) => (Some(*shard), None, false, None),
             Key::Meta { shard, generation }
             | Key::Prepared { shard, generation, .. }
             | Key::Responses { shard, generation, .. }
@@ -332,7 +334,7 @@ proptest! {
     ) {
         let bytes = key.encode();
         match key {
-            Key::Replica(_) | Key::Settings(_) | Key::Generation(_) => {}
+            Key::Replica(_) | Key::Settings(_) | Key::Generation(_) | Key::Check(_) => {}
             _ => {
                 let (moved, _) =
                     from_generation_part(shard, generation, generation_part(&bytes)).unwrap();

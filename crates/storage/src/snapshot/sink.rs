@@ -219,7 +219,7 @@ impl SnapshotSink {
                         taken.entries.push((key, value));
                     }
                 }
-                Key::Replica(_) | Key::Settings(_) | Key::Generation(_) => {
+                Key::Replica(_) | Key::Settings(_) | Key::Generation(_) | Key::Check(_) => {
                     return Err(SnapshotError::Malformed(
                         "a chunk has a key that is not of a generation".into(),
                     ));

@@ -340,6 +340,36 @@ fn a_snapshot_leaves_no_hole_wherever_it_was() {
 }
 
 #[test]
+fn a_lost_item_or_pointer_is_a_difference_but_a_failed_read_is_none() {
+    let check = |harm: &dyn Fn(&MemoryStore)| {
+        let store = MemoryStore::new();
+        apply(&store, SHARD, 1..=12);
+        let (generation, meta) = load_meta(&*store.view(), SHARD)?.unwrap();
+        harm(&store);
+        let mut verifier = Verifier::against(&*store.view(), SHARD, generation, meta)?;
+        while !verifier.is_done() {
+            verifier.step(100)?;
+        }
+        Ok::<_, StoreError>(verifier.finish().agrees())
+    };
+    assert!(check(&|_| {}).unwrap());
+    for lost in [[keys::items(SHARD, 1)], [keys::pointer(SHARD)]] {
+        assert!(!check(&|store| store.drop_ranges(&lost).unwrap()).unwrap());
+    }
+    assert!(check(&|store| store.damage(keys::items(SHARD, 1))).is_err());
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn a_verdict_after_a_failed_read_is_noticed() {
+    let test = a_lost_item_or_pointer_is_a_difference_but_a_failed_read_is_none;
+    assert!(mutants::is_noticed(
+        mutants::Mutant("ReadErrorIsVerdict"),
+        test
+    ));
+}
+
+#[test]
 fn a_running_replica_with_a_damaged_pointer_keeps_its_state() {
     let store = Arc::new(MemoryStore::new());
     apply(&*store, SHARD, 1..=12);

@@ -13,7 +13,7 @@ use parking_lot::RwLock;
 
 use self::holes::Holes;
 use super::{Batch, Finding, Scan, Soundness, StateStore, StateView, StoreError, StoreStats};
-use crate::keys::{KeyRange, contains};
+use crate::keys::{KeyRange, contains, overlap};
 
 /// The number of entries that a scan reads each time it holds the lock.
 const SCAN_PAGE: usize = 64;
@@ -85,7 +85,14 @@ impl MemoryStore {
     /// that it has now. The store knows of it only after such a read, or after a check.
     pub fn damage(&self, hole: KeyRange) {
         let inner = &mut *self.inner.write();
-        inner.holes.add(hole, inner.written);
+        inner.holes.add(hole, inner.written, false);
+    }
+
+    /// Simulates a repair that has gone wrong: a scan of exactly this range ends with a foreign
+    /// entry. Other reads stay right, so a test can still check all answers to clients.
+    pub fn falsify(&self, range: KeyRange) {
+        let inner = &mut *self.inner.write();
+        inner.holes.add(range, inner.written, true);
     }
 
     /// Makes a range readable again, with its keys.
@@ -93,10 +100,14 @@ impl MemoryStore {
         self.inner.write().holes.cut(range, 0);
     }
 
-    /// Whether a range has a hole, found or not.
+    /// Whether a range has a hole, found or not, or is falsified.
     pub fn has_hole_in(&self, range: &KeyRange) -> bool {
         let inner = self.inner.read();
         inner.holes.within(range, inner.written).next().is_some()
+            || inner
+                .holes
+                .wrong(inner.written)
+                .any(|it| overlap(&it, range))
     }
 
     /// A handle whose reads neither fail in holes nor find them. Tests look at the content with it.
@@ -456,6 +467,17 @@ impl MemoryView {
     fn until_hole(&self, range: &KeyRange, back: bool) -> Scan {
         let hole = self.inner.read().holes.first(range, back, self.state);
         match hole.filter(|_| !self.ignores_holes) {
+            None if !self.ignores_holes
+                && self
+                    .inner
+                    .read()
+                    .holes
+                    .wrong(self.state)
+                    .any(|it| it == *range) =>
+            {
+                let foreign = (range.start.clone().into(), Bytes::new());
+                Box::new(self.pages(range, back).chain([Ok(foreign)]))
+            }
             None => self.pages(range, back),
             Some((readable, file)) => {
                 let error = std::iter::once_with(move || Err(file.fail()));

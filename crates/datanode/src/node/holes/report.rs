@@ -1,10 +1,13 @@
 //! Describes the store's findings for operators, and logs what changes.
 
-use api::v1::{DamagedFile, DamagedReplica, FileChecks};
+use std::sync::atomic::Ordering::Relaxed;
+
+use api::v1::{DamagedFile, DamagedReplica, FileChecks, WrongReplica};
 use storage::keys;
 use storage::state::{Finding, Soundness};
 
-use crate::damage;
+use crate::damage::{self, Damage};
+use crate::upkeep::TableMap;
 
 const OWN_KEYS: &str = "the node's own records are damaged, so it will not start again: drain \
                         it, and then start it with an empty directory";
@@ -34,7 +37,26 @@ pub(super) fn next(
         checked_at_millis: soundness.checked_at.map_or(0, millis),
         found: soundness.found,
         findings: findings.collect(),
+        ..FileChecks::default()
     }
+}
+
+/// Brings the results of the checks of content up to date.
+pub(super) fn set_content(checks: &mut FileChecks, damage: &Damage, tables: &TableMap) {
+    let mismatches = damage.mismatches.borrow();
+    let wrong = mismatches.iter().map(|(shard, it)| WrongReplica {
+        table: tables
+            .get(&shard.table)
+            .map_or_else(|| shard.table.to_string(), |it| it.name.to_string()),
+        table_id: shard.table.0,
+        shard: shard.number,
+        detail: it.detail.clone(),
+        found_at_millis: it.found_millis,
+        withdrawn: it.is_withdrawn,
+    });
+    checks.wrong_replicas = wrong.collect();
+    checks.content_checks = damage.content_checks.load(Relaxed);
+    checks.wrong_found = damage.mismatches_found.load(Relaxed);
 }
 
 /// Adds the replicas that have no hole in the file any more, and logs the differences.
@@ -65,7 +87,8 @@ fn follow(old: &DamagedFile, new: &mut DamagedFile) {
 /// The problem for the node's health, or an empty text.
 pub(super) fn trouble(checks: &FileChecks) -> String {
     match checks.unrepaired().collect::<Vec<_>>()[..] {
-        [] => String::new(),
+        [] if checks.wrong_replicas.is_empty() => String::new(),
+        [] => "a replica has failed the check of its content".to_owned(),
         _ if checks.unrepaired().any(|it| it.prevents_start) => OWN_KEYS.to_owned(),
         [one] => format!("the file {} is damaged", one.file),
         ref many => format!("{} files are damaged", many.len()),

@@ -5,6 +5,8 @@
 //! child, or its turn for snapshots. Records and claims need the lock of [`Replicas`], which the
 //! caller holds.
 
+use std::collections::BTreeMap;
+
 use api::v1::DamagedReplica;
 use model::ShardId;
 use storage::keys::{self, KeyRange};
@@ -15,6 +17,13 @@ use super::Replicas;
 use crate::snapshot::Receiver;
 
 impl Replicas {
+    /// When each replica was created, in milliseconds since the Unix epoch.
+    pub(in crate::node) fn creation_times(&self) -> BTreeMap<ShardId, u64> {
+        let held = self.held.iter();
+        held.map(|(shard, it)| (*shard, it.record.created_millis))
+            .collect()
+    }
+
     /// The replicas that a finding's holes overlap, whether they run or not.
     pub(in crate::node) fn hit_by(&self, finding: &Finding) -> Vec<DamagedReplica> {
         let held = self.held.iter();

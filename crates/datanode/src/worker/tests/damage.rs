@@ -145,10 +145,63 @@ fn a_witness_that_a_replacement_needs_outlasts_it_because_writers_wait() {
     assert_eq!(harness.stopped(), []);
 }
 
+fn set_withdrawn(harness: &mut Harness, node: NodeId, is_withdrawn: bool) {
+    harness.input(
+        node,
+        Input::Withdrawn {
+            shard: SHARD,
+            is_withdrawn,
+        },
+    );
+}
+
+#[test]
+fn withdrawn_replicas_serve_nothing_and_pass_the_leadership_on_even_to_a_damaged_one() {
+    let mut harness = Harness::with(3, 1, Some(NODES[0]));
+    assert_eq!(settled(&mut harness).0, NODES[0]);
+    harness.input(NODES[2], Input::Unsound([SHARD].into()));
+    set_withdrawn(&mut harness, NODES[1], true);
+    set_withdrawn(&mut harness, NODES[0], true);
+    let reads = [NODES[0], NODES[1]].map(|it| harness.ask(it, get("a")));
+    harness.settle();
+    let reasons = reads.map(|it| harness.reason(it).unwrap());
+    assert_eq!(reasons, [Reason::NoLeader, Reason::Corruption]);
+    let led = settled(&mut harness);
+    assert_eq!((led.0, settled(&mut harness)), (NODES[2], led));
+    harness.settle_write(NODES[2], "a", "1");
+
+    set_withdrawn(&mut harness, NODES[0], false);
+    assert_eq!(settled(&mut harness).0, NODES[0]);
+}
+
+#[test]
+fn withdrawn_replicas_neither_stop_for_their_hashes_nor_outvote_the_others() {
+    for count in [1, 2] {
+        let mut harness = Harness::new(3);
+        let leader = harness.elect();
+        let others = harness.others(leader);
+        for (node, hash) in NODES.into_iter().zip(1..) {
+            harness.report_content(leader, node, 1, hash);
+        }
+        assert!(harness.status(leader).no_quorum);
+        for node in &others[..count] {
+            harness.spoil_content(*node);
+            set_withdrawn(&mut harness, *node, true);
+        }
+        harness.checkpoint(leader);
+        assert_eq!(harness.stopped(), []);
+        harness.settle_write(leader, "a", "1");
+    }
+}
+
 #[cfg(feature = "mutants")]
 #[test]
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
+    assert!(is_noticed(
+        Mutant("WithdrawnReplicaCompares"),
+        withdrawn_replicas_neither_stop_for_their_hashes_nor_outvote_the_others
+    ));
     assert!(is_noticed(
         Mutant("WitnessOverrun"),
         a_witness_that_a_replacement_needs_outlasts_it_because_writers_wait

@@ -11,6 +11,18 @@ pub(super) struct FileChecks<'a> {
     checked_at_millis: Option<NonZeroU64>,
     found: u64,
     findings: Vec<Finding<'a>>,
+    wrong_replicas: Vec<WrongReplica<'a>>,
+    content_checks: u64,
+    wrong_found: u64,
+}
+
+#[derive(Serialize)]
+struct WrongReplica<'a> {
+    table: &'a str,
+    shard: u32,
+    detail: &'a str,
+    found_at_millis: u64,
+    withdrawn: bool,
 }
 
 #[derive(Serialize)]
@@ -45,10 +57,20 @@ impl<'a> From<&'a v1::FileChecks> for FileChecks<'a> {
             replicas: it.replicas.iter().map(replica).collect(),
             prevents_start: it.prevents_start,
         });
+        let wrong = checks.wrong_replicas.iter().map(|it| WrongReplica {
+            table: &it.table,
+            shard: it.shard,
+            detail: &it.detail,
+            found_at_millis: it.found_at_millis,
+            withdrawn: it.withdrawn,
+        });
         Self {
             checked_at_millis: NonZeroU64::new(checks.checked_at_millis),
             found: checks.found,
             findings: findings.collect(),
+            wrong_replicas: wrong.collect(),
+            content_checks: checks.content_checks,
+            wrong_found: checks.wrong_found,
         }
     }
 }

@@ -36,11 +36,25 @@ pub(super) fn table(nodes: &[NodeStatus], wide: bool) -> Option<String> {
     Some(table::render(&shown))
 }
 
-/// Some lines for each damaged file.
+/// Some lines for each damaged file, and for replicas with wrong content.
 pub(super) fn findings(nodes: &[NodeStatus]) -> String {
     let all = reports(nodes)
         .flat_map(|(address, checks)| checks.findings.iter().map(move |it| finding(address, it)));
-    all.collect()
+    all.chain(reports(nodes).map(|(address, checks)| wrong_replicas(address, checks)))
+        .collect()
+}
+
+fn wrong_replicas(address: &str, checks: &FileChecks) -> String {
+    let wrong = checks.wrong_replicas.iter();
+    let wrong = wrong.map(|it| ((&it.table, &it.detail, it.withdrawn), it.shard));
+    by_reason(wrong, |(table, detail, withdrawn), shards| {
+        let state = if *withdrawn {
+            "withdrawn, to be replaced"
+        } else {
+            "still serving, because no other replica has passed the check"
+        };
+        format!("table {table}, {shards} on {address}: WRONG CONTENT: {detail}\n  {state}\n")
+    })
 }
 
 fn finding(address: &str, finding: &DamagedFile) -> String {
@@ -67,7 +81,7 @@ fn finding(address: &str, finding: &DamagedFile) -> String {
 
 #[cfg(test)]
 mod tests {
-    use api::v1::DamagedReplica;
+    use api::v1::{DamagedReplica, WrongReplica};
 
     use super::*;
     use crate::output::status::{cluster, tests::example};
@@ -92,6 +106,12 @@ mod tests {
             checked_at_millis: 60_000,
             found: 4,
             findings: vec![finding],
+            wrong_replicas: vec![WrongReplica {
+                table: "orders".to_owned(),
+                detail: "it differs".to_owned(),
+                ..WrongReplica::default()
+            }],
+            ..FileChecks::default()
         });
         let text = cluster(&status, false);
         let end = "
@@ -99,6 +119,8 @@ file store/7 on 127.0.0.1:1 is DAMAGED: a bad block
   found 1970-01-01 00:00:01 UTC, not repaired yet
   table people, shards 1-2: to be replaced
   table people, shard 0: repaired
+table orders, shard 0 on 127.0.0.1:1: WRONG CONTENT: it differs
+  still serving, because no other replica has passed the check
 ";
         for part in ["\n2 replicas DAMAGED\n", "\n1970-01-01 00:01  ", end] {
             assert!(text.contains(part), "{text}");

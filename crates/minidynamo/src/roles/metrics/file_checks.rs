@@ -24,7 +24,26 @@ pub(super) fn add(text: &mut Exposition, checks: &FileChecks) {
     );
     text.gauge(
         "minidynamo_damaged_replicas",
-        "Replicas that can't read a part of their data.",
+        "Replicas that can't read a part of their data, or are withdrawn for wrong content.",
         checks.damaged_shards().len(),
+    );
+    text.gauge(
+        "minidynamo_wrong_replicas",
+        "Replicas whose last check of content has failed.",
+        checks.wrong_replicas.len(),
+    );
+    text.add(
+        "minidynamo_content_checks_total",
+        "counter",
+        "Comparisons of a replica's stored items with its running hash.",
+        &[],
+        checks.content_checks,
+    );
+    text.add(
+        "minidynamo_content_findings_total",
+        "counter",
+        "Wrong replicas that those comparisons have found.",
+        &[],
+        checks.wrong_found,
     );
 }

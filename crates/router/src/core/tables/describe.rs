@@ -117,8 +117,8 @@ pub(crate) async fn describe(admin: &Admin, table: &Table) -> TableReport {
                 }
                 (None, _) => "",
             };
-            let hole = answer.and_then(|it| it.as_ref().ok()?.file_checks.as_ref()?.hole_in(id));
-            let damage = hole.map(|it| format!("the file {} is damaged: {}", it.file, it.detail));
+            let damage =
+                answer.and_then(|it| it.as_ref().ok()?.file_checks.as_ref()?.damage_in(id));
             ReplicaReport {
                 node,
                 damage: damage.unwrap_or_default(),

@@ -49,19 +49,18 @@ pub struct Node {
     running: Option<DataNodeService>,
 }
 
-#[derive(Clone, Default)]
 struct InMemory {
-    disk: SimDisk,
-    store: MemoryStore,
+    disk: Arc<dyn Disk>,
+    store: Arc<dyn StateStore>,
 }
 
 impl Storage for InMemory {
     fn disk(&self) -> Arc<dyn Disk> {
-        Arc::new(self.disk.clone())
+        self.disk.clone()
     }
 
     fn open_store(&self, _: &Path) -> Result<Arc<dyn StateStore>, StoreError> {
-        Ok(Arc::new(self.store.clone()))
+        Ok(self.store.clone())
     }
 
     fn lock(&self, _: &Path) -> Result<Lock, DataDirError> {
@@ -212,8 +211,11 @@ impl Node {
         let coordination: Arc<dyn Connect> = Arc::new(Flaky::new(store));
         let listen = own_address();
         let mut options = datanode::Options::new(coordination, format!("/{number}").into(), listen);
-        let storage = InMemory::default();
-        options.storage = Arc::new(storage.clone());
+        let state = MemoryStore::new();
+        options.storage = Arc::new(InMemory {
+            disk: Arc::new(SimDisk::default()),
+            store: Arc::new(state.clone()),
+        });
         options.environment.network = Arc::new(peers.clone());
         options.log = LogOptions {
             segment_bytes: 1 << 20,
@@ -228,7 +230,7 @@ impl Node {
         tune(&mut options.tuning);
         let mut node = Self {
             id: NodeId(0),
-            store: storage.store,
+            store: state,
             options,
             running: None,
         };
@@ -278,6 +280,15 @@ impl Node {
     /// Lets a router call this node directly.
     pub fn share_process_with(&self, router: &mut Options) {
         router.local_nodes = self.options.local_nodes.clone();
+    }
+
+    /// Gives a node without replicas another state store.
+    #[cfg(feature = "mutants")]
+    pub async fn restart_on(&mut self, store: Arc<dyn StateStore>) {
+        self.stop().await;
+        let disk = self.options.storage.disk();
+        self.options.storage = Arc::new(InMemory { disk, store });
+        self.restart().await;
     }
 
     pub async fn stop(&mut self) {

@@ -10,7 +10,11 @@ use crate::state::{Finding, Soundness, StoreError};
 const SOME_TIME: u64 = 1;
 
 #[derive(Default)]
-pub(super) struct Holes(Vec<BadBlock>);
+pub(super) struct Holes {
+    blocks: Vec<BadBlock>,
+    /// Blocks that a repair has believed. They leave wrong content, and no hole.
+    believed: Vec<BadBlock>,
+}
 
 struct BadBlock {
     file: Arc<File>,
@@ -54,13 +58,18 @@ impl BadBlock {
 }
 
 impl Holes {
-    pub(super) fn add(&mut self, keys: KeyRange, batch: u64) {
+    pub(super) fn add(&mut self, keys: KeyRange, batch: u64, is_believed: bool) {
         let file = Arc::new(File {
-            name: format!("simulated/{}", self.0.len()),
+            name: format!("simulated/{}", self.blocks.len() + self.believed.len()),
             is_found: AtomicBool::new(false),
         });
         let cuts = Vec::new();
-        self.0.push(BadBlock {
+        let blocks = if is_believed {
+            &mut self.believed
+        } else {
+            &mut self.blocks
+        };
+        blocks.push(BadBlock {
             file,
             keys,
             batch,
@@ -69,14 +78,19 @@ impl Holes {
     }
 
     pub(super) fn cut(&mut self, range: &KeyRange, batch: u64) {
-        for block in self.0.iter_mut().filter(|it| overlap(&it.keys, range)) {
+        for block in self
+            .blocks
+            .iter_mut()
+            .chain(&mut self.believed)
+            .filter(|it| overlap(&it.keys, range))
+        {
             block.cuts.push((batch, range.clone()));
         }
     }
 
     /// Forgets the batches after `last`.
     pub(super) fn crash(&mut self, last: u64) {
-        for block in &mut self.0 {
+        for block in self.blocks.iter_mut().chain(&mut self.believed) {
             block.batch = block.batch.min(last);
             block.cuts.retain(|(batch, _)| *batch <= last);
         }
@@ -85,7 +99,7 @@ impl Holes {
     /// Fails if the version that this batch has written is unreadable.
     pub(super) fn read(&self, key: &[u8], batch: u64, state: u64) -> Result<(), StoreError> {
         let mut blocks = self
-            .0
+            .blocks
             .iter()
             .filter(|it| batch <= it.batch && contains(&it.keys, key));
         let bad = blocks.find(|it| it.holes(state).iter().any(|hole| contains(hole, key)));
@@ -98,10 +112,15 @@ impl Holes {
         range: &KeyRange,
         state: u64,
     ) -> impl Iterator<Item = (KeyRange, &Arc<File>)> {
-        let blocks = self.0.iter().filter(|it| overlap(&it.keys, range));
+        let blocks = self.blocks.iter().filter(|it| overlap(&it.keys, range));
         let all =
             blocks.flat_map(move |it| it.holes(state).into_iter().map(|hole| (hole, &it.file)));
         all.filter(|(hole, _)| overlap(hole, range))
+    }
+
+    /// The ranges with wrong content.
+    pub(super) fn wrong(&self, state: u64) -> impl Iterator<Item = KeyRange> {
+        self.believed.iter().flat_map(move |it| it.holes(state))
     }
 
     /// What a scan reads before its first hole, and that hole's file.
@@ -132,10 +151,15 @@ impl Holes {
 
     pub(super) fn soundness(&self, state: u64) -> Soundness {
         let found = self
-            .0
+            .blocks
             .iter()
             .filter(|it| it.file.is_found.load(Ordering::Relaxed));
-        let findings: Vec<_> = found.map(|it| it.finding(state)).collect();
+        let repaired = self.believed.iter().map(|it| Finding {
+            holes: Vec::new(),
+            repaired_at: Some(SOME_TIME),
+            ..it.finding(state)
+        });
+        let findings: Vec<_> = found.map(|it| it.finding(state)).chain(repaired).collect();
         Soundness {
             checked_at: None,
             found: findings.len() as u64,

@@ -1,4 +1,5 @@
-//! Decides when a running replica with a hole may stop for its replacement.
+//! Decides when a running replica with a hole may stop for its replacement. A replica that is
+//! withdrawn for its wrong content counts as one with a hole.
 //!
 //! It never runs again, so the others must be a running majority, with a leader that can send a
 //! snapshot. Two stops at once could end that majority for good. But requests may be late, and two
