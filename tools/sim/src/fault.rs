@@ -171,6 +171,8 @@ kinds! {
     HolesInTwo = "holes in two replicas",
     /// All replicas, or an only copy, get a hole that only scans reach. It ends after some seconds.
     HolesInAll = "holes in all replicas",
+    /// One, two or all replicas fail the check of their content. If all do, that ends after some seconds.
+    WrongContent = "wrong content",
     /// An operator moves replicas.
     MoveReplicas = "replicas moved",
     /// The record of the table that all clients use is restored from before its replicas moved.

@@ -250,7 +250,7 @@ fn everything() -> Scenario {
         // serves nothing any more, a table that can't be used, lost ledger entries that are
         // harmless only with correct clocks, or tokens forgotten by a clock that is far ahead.
         Kind::LoseLog | Kind::DamageLog | Kind::MoveReplicas | Kind::RestoreTable
-        | Kind::HoleInOne | Kind::HolesInTwo | Kind::HolesInAll
+        | Kind::HoleInOne | Kind::HolesInTwo | Kind::HolesInAll | Kind::WrongContent
         | Kind::HideTable
         | Kind::ResetTable
         | Kind::LoseTable

@@ -35,9 +35,12 @@ impl Invariant for ReplicasRun {
             }
         }
         let is_lost = |shard: ShardId| self.without_log.contains_key(&(turn.host, shard));
-        // Only the error of a simulated hole has these words.
-        let mut stopped = (turn.outputs.stopped.iter().chain(&turn.outputs.witnesses))
-            .filter(|it| !it.1.contains("a bad block"));
+        // Only a simulated hole and simulated wrong content give these words.
+        let mut stopped =
+            (turn.outputs.stopped.iter().chain(&turn.outputs.witnesses)).filter(|it| {
+                !it.1.contains("a bad block")
+                    && !it.1.contains("applied: a stored key ends too early")
+            });
         match stopped.find(|(shard, _)| !is_lost(*shard)) {
             Some((shard, detail)) if !turn.disks_failed => Err(format!(
                 "{} stops its replica of shard {shard}: {detail}",

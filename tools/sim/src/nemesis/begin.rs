@@ -58,7 +58,7 @@ impl Nemesis {
             Kind::LoseLog | Kind::DamageLog => {
                 self.harm_log(cluster, at.node, kind == Kind::LoseLog)
             }
-            Kind::HoleInOne | Kind::HolesInTwo | Kind::HolesInAll => {
+            Kind::HoleInOne | Kind::HolesInTwo | Kind::HolesInAll | Kind::WrongContent => {
                 self.make_holes(cluster, kind).is_some()
             }
             Kind::MoveReplicas => cluster.command(Command::Move, 0),

@@ -2,7 +2,7 @@
 
 use model::{HashRange, ShardId, Table};
 use storage::keys::{self, Key, Ordered};
-use storage::meta::{ReplicaRecord, ReplicaState};
+use storage::meta::{CheckRecord, ReplicaRecord, ReplicaState};
 use storage::snapshot::load_meta;
 use storage::state::StateStore as _;
 
@@ -20,13 +20,16 @@ impl Nemesis {
         let &(id, shard) = self.rng.pick(&shards)?;
         let mut replicas =
             sound_replicas(cluster, id).filter(|it| it.len() == shard.nodes.len())?;
+        let first = self.rng.between(0, replicas.len() as u64 - 1);
+        replicas.rotate_left(first as usize);
+        if kind == Kind::WrongContent {
+            return self.falsify(cluster, id, &replicas);
+        }
         let kind = if replicas.len() == 1 {
             Kind::HolesInAll
         } else {
             kind
         };
-        let first = self.rng.between(0, replicas.len() as u64 - 1);
-        replicas.rotate_left(first as usize);
         match kind {
             Kind::HoleInOne => replicas.truncate(1),
             Kind::HolesInTwo => replicas.truncate(2),
@@ -61,6 +64,28 @@ impl Nemesis {
         Some(())
     }
 
+    fn falsify(
+        &mut self,
+        cluster: &Cluster,
+        id: ShardId,
+        replicas: &[(HostId, u32)],
+    ) -> Option<()> {
+        let count = self.rng.between(1, replicas.len() as u64) as usize;
+        for &(node, generation) in &replicas[..count] {
+            cluster
+                .disks(node)?
+                .store()
+                .falsify(keys::contents(id, generation));
+            if count == replicas.len() {
+                self.until(cluster, 4_000, 12_000, Undo::Mend(node, id));
+            }
+        }
+        if self.rng.chance(0.5) {
+            self.doomed_repair = Some(id);
+        }
+        Some(())
+    }
+
     pub(super) fn watch_repair(&mut self, cluster: &Cluster) {
         let has_begun = |shard: &mut ShardId| {
             let mut nodes = cluster.nodes().into_iter();
@@ -83,7 +108,7 @@ fn state(cluster: &Cluster, node: HostId, shard: ShardId) -> Option<ReplicaState
     Some(ReplicaRecord::decode(&record.ok()??).ok()?.state)
 }
 
-/// The nodes and generations of a shard's replicas. `None` if one has a hole, or is being replaced.
+/// The nodes and generations of a shard's replicas. `None` if one is damaged, or is being replaced.
 fn sound_replicas(cluster: &Cluster, id: ShardId) -> Option<Vec<(HostId, u32)>> {
     let nodes = cluster.nodes().into_iter();
     let hosts = nodes.filter(|&node| state(cluster, node, id) == Some(ReplicaState::Hosted));
@@ -91,7 +116,10 @@ fn sound_replicas(cluster: &Cluster, id: ShardId) -> Option<Vec<(HostId, u32)>> 
         let store = cluster.disks(node)?.store();
         let (generation, meta) = load_meta(&*store.view(), id).ok()??;
         let is_stable = shard::membership(id, &meta).ok()?.is_stable();
-        (is_stable && !store.has_hole_in(&keys::shard(id))).then_some((node, generation))
+        let check = store.get(&Key::Check(id).encode()).ok()?;
+        let mismatch = check.and_then(|it| CheckRecord::decode(&it).ok()?.mismatch);
+        (is_stable && mismatch.is_none() && !store.has_hole_in(&keys::shard(id)))
+            .then_some((node, generation))
     });
     replicas.collect()
 }

@@ -60,6 +60,7 @@ pub(super) fn bad_blocks() -> Scenario {
             (Kind::HoleInOne, 3),
             (Kind::HolesInTwo, 3),
             (Kind::HolesInAll, 2),
+            (Kind::WrongContent, 4),
             (Kind::PowerNode, 1),
             (Kind::PauseRouter, 1),
             (Kind::DelayMessages, 1),
@@ -71,7 +72,7 @@ pub(super) fn bad_blocks() -> Scenario {
         group_log_bytes: 2 << 20,
         ..base(
             "bad-blocks",
-            "holes in one, two and all replicas and in an only copy, and leaders that die during the repair",
+            "holes or wrong content in one, two and all replicas and in an only copy, and leaders that die during the repair",
         )
     }
 }
