@@ -264,7 +264,16 @@ impl Client {
             table: table.to_owned(),
             shard,
             from_node: from.to_owned(),
+            accept_wrong_content: false,
         };
+        self.recover_shard_with(message).await
+    }
+
+    /// [`Self::recover_shard`] with all options.
+    pub async fn recover_shard_with(
+        &self,
+        message: v1::RecoverShardRequest,
+    ) -> Result<v1::RecoverShardResponse, Error> {
         self.admin(Kind::Once, |attempt| {
             let request = attempt.request(message.clone());
             async move { attempt.cluster().recover_shard(request).await }

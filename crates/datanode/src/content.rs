@@ -14,6 +14,7 @@
 
 mod schedule;
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -21,6 +22,7 @@ use std::time::Duration;
 use api::internal::VerifyRequest;
 use environment::Priority;
 use futures::StreamExt as _;
+use futures::future::{Either, select};
 use futures::stream::FuturesUnordered;
 use model::ShardId;
 use storage::keys::{self, Key};
@@ -28,6 +30,7 @@ use storage::meta::{CheckRecord, Mismatch};
 use storage::snapshot::{SnapshotError, Verified, Verifier};
 use storage::state::{StateStore, StoreError};
 use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout};
 
 use crate::runtime::Workers;
 use crate::snapshot::Pace;
@@ -36,9 +39,9 @@ use crate::worker::{ApplyJob, CheckResult};
 
 /// A step reads at most so many bytes.
 const STEP_BYTES: usize = 1 << 20;
-/// A peer gets this time for its check, and a second more for each of so many bytes.
+/// After its own check, a replica waits for its peers this long, plus so many times as long as it took.
 const PEER_TIMEOUT: Duration = Duration::from_secs(20);
-const SLOWEST_BYTES_PER_SECOND: u64 = 1 << 20;
+const PEER_FACTOR: u32 = 10;
 
 /// See the [module](self).
 #[derive(Clone)]
@@ -99,17 +102,19 @@ impl ContentChecks {
         let before = unconfirmed.clone().or_else(|| self.mismatch(shard));
         let soundness = self.store.soundness();
         let verifier = self.begin(shard).await?;
-        let bytes = verifier.expected_bytes();
-        let peers = async {
-            Ok(match &unconfirmed {
-                Some(it) => {
-                    self.any_peer_passes(shard, it.index, bytes).await
-                        || mutant!(WithdrawnWithoutPeer)
-                }
-                None => false,
-            })
+        let begun = Instant::now();
+        let own = pin!(self.finish(verifier, priority));
+        let peers = pin!(async {
+            let Some(it) = &unconfirmed else { return false };
+            self.any_peer_passes(shard, it.index).await || mutant!(WithdrawnWithoutPeer)
+        });
+        let (verified, is_confirmed) = match select(peers, own).await {
+            Either::Left((has_passed, own)) => (own.await?, has_passed),
+            Either::Right((verified, peers)) => {
+                let limit = PEER_TIMEOUT + begun.elapsed() * PEER_FACTOR;
+                (verified?, timeout(limit, peers).await.unwrap_or(false))
+            }
         };
-        let (verified, is_confirmed) = futures::try_join!(self.finish(verifier, priority), peers)?;
         let mismatch = verified.difference().map(|detail| match before.clone() {
             Some(known) => Mismatch {
                 is_withdrawn: known.is_withdrawn || is_confirmed,
@@ -124,6 +129,7 @@ impl ContentChecks {
         });
         let record = CheckRecord {
             files_checked_at: soundness.checked_at,
+            found: soundness.found,
             findings: soundness.digest_in(&keys::shard(shard)),
             mismatch,
         };
@@ -176,8 +182,7 @@ impl ContentChecks {
     }
 
     /// A peer that has applied less may lack the very item on which the check goes wrong.
-    async fn any_peer_passes(&self, shard: ShardId, index: u64, bytes: u64) -> bool {
-        let limit = PEER_TIMEOUT + Duration::from_secs(bytes / SLOWEST_BYTES_PER_SECOND);
+    async fn any_peer_passes(&self, shard: ShardId, index: u64) -> bool {
         let request = VerifyRequest {
             table: shard.table.0,
             shard: shard.number,
@@ -186,7 +191,7 @@ impl ContentChecks {
         let nodes = self.links.place(shard).into_iter().flatten();
         let answers = nodes.filter(|it| *it != self.links.node).map(|node| {
             let verify = async move |mut client: rpc::Client| client.verify(request).await;
-            self.links.pool.call(node, limit, verify)
+            self.links.pool.call(node, Duration::MAX, verify)
         });
         let mut answers: FuturesUnordered<_> = answers.collect();
         while let Some(answer) = answers.next().await {

@@ -14,7 +14,7 @@
 //! | `x` `y` `y` | ours differs: this replica must stop |
 //! | `x` `y` `z` | no majority |
 //!
-//! A replica that is known to have wrong content [abstains](ContentComparison::abstention). The
+//! A replica that is known to have wrong content [abstains](ContentComparison::ABSTENTION). The
 //! others then decide among themselves, so two replicas with the same loss can't outvote the third.
 //!
 //! A verdict remains valid until a later index gives another one. So a shard without a majority of
@@ -66,6 +66,9 @@ pub struct ContentComparison {
 }
 
 impl ContentComparison {
+    /// What a replica reports in place of its hash.
+    pub const ABSTENTION: ContentHash = ContentHash(u128::MAX);
+
     /// Creates a comparison of the replicas on these nodes. `own` is this replica's node.
     pub fn new(mut voters: Vec<NodeId>, own: NodeId) -> Self {
         voters.sort_unstable();
@@ -95,12 +98,6 @@ impl ContentComparison {
         self.verdict().clone()
     }
 
-    /// What a replica reports in place of its hash. Each node has its own, because release 0.4.0
-    /// takes it for a hash.
-    pub fn abstention(node: NodeId) -> ContentHash {
-        ContentHash(!u128::from(node.0))
-    }
-
     /// The current verdict.
     pub fn verdict(&self) -> &Verdict {
         &self.standing.1
@@ -128,7 +125,7 @@ impl ContentComparison {
     fn judge(&self, reports: &BTreeMap<NodeId, ContentHash>) -> Verdict {
         let missing = self.voters.len() - reports.len();
         let mut votes = reports.clone();
-        votes.retain(|node, hash| *hash != Self::abstention(*node));
+        votes.retain(|_, hash| *hash != Self::ABSTENTION);
         let (reports, electorate) = (&votes, votes.len() + missing);
         let majority = electorate / 2 + 1;
         let count = |hash: &ContentHash| reports.values().filter(|other| *other == hash).count();

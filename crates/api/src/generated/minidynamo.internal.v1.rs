@@ -772,6 +772,9 @@ pub struct StoredResponse {
     /// Level 12: names the damaged file, if the shard has a hole.
     #[prost(string, tag = "2")]
     pub damage: ::prost::alloc::string::String,
+    /// The replica is withdrawn, because its content is wrong.
+    #[prost(bool, tag = "3")]
+    pub withdrawn: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SplitRequest {

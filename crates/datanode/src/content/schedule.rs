@@ -28,7 +28,7 @@ pub(crate) type Hosted = BTreeMap<ShardId, u64>;
 enum Occasion {
     /// The store has found or repaired a damaged file with keys of the replica.
     Damage,
-    /// The store has checked all its files.
+    /// The store has checked all its files, or has forgotten a finding that no check has followed.
     Regular,
 }
 
@@ -42,6 +42,7 @@ impl Occasion {
     ) -> bool {
         match self {
             Self::Damage => now.digest_in(&keys::shard(shard)) != last.findings,
+            Self::Regular if now.forgotten() > last.found => true,
             Self::Regular => match last.files_checked_at {
                 None => now.checked_at > Some(created_millis / 1000),
                 known => now.checked_at != known,
@@ -156,6 +157,7 @@ mod tests {
             let due = [Occasion::Damage, Occasion::Regular]
                 .map(|it| it.is_due(now, &last, shard, 10_000));
             if due.contains(&true) {
+                last.found = now.found;
                 (last.files_checked_at, last.findings) =
                     (now.checked_at, now.digest_in(&keys::shard(shard)));
             }
@@ -177,9 +179,11 @@ mod tests {
         now.findings[1].repaired_at = Some(0);
         assert_eq!([due(&now), due(&now)], [[true, false], [false; 2]]);
         now.findings.remove(0);
+        assert_eq!(due(&now), [false; 2]);
+        now.found += 2;
         assert_eq!(
             due(&now),
-            [true, false],
+            [false, true],
             "a forgotten finding may have had any keys"
         );
     }

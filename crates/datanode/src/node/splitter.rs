@@ -234,6 +234,9 @@ impl Splitter {
         if let Some(retired) = self.links.readers.get(shard)?.retired() {
             return (retired.cut == cut && self.has_space(true)).then_some(());
         }
+        if self.links.readers.board().damage.mismatch(shard).is_some() {
+            return None;
+        }
         let idle = Duration::from_millis(self.links.tuning.split_idle_millis);
         let copy = *self.links.readers.splits().copy.borrow();
         copy.filter(|it| it.is(shard, cut) && it.asked.elapsed() < idle && self.has_space(false))?;

@@ -10,7 +10,6 @@ use api::internal::{
 use model::ShardId;
 use raft::{Learner, Member, ReplicaId};
 use storage::keys;
-use storage::meta::Mismatch;
 use storage::snapshot::load_meta;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -40,7 +39,8 @@ impl Service {
     fn stop_damaged(&self, shard: ShardId, version: u64) {
         let is_short = self.readers.board().space_is_short.load(Ordering::Relaxed);
         let mismatch = self.readers.board().damage.mismatch(shard);
-        if let Some(detail) = self.damage_in(shard, mismatch).filter(|_| !is_short) {
+        let wrong = mismatch.filter(|it| it.is_withdrawn).map(|it| it.detail);
+        if let Some(detail) = self.hole_in(shard).or(wrong).filter(|_| !is_short) {
             self.workers.send(
                 shard,
                 Input::StopDamaged {
@@ -52,10 +52,9 @@ impl Service {
         }
     }
 
-    fn damage_in(&self, shard: ShardId, mismatch: Option<Mismatch>) -> Option<String> {
+    fn hole_in(&self, shard: ShardId) -> Option<String> {
         let soundness = self.store.soundness();
-        let hole = soundness.hole_in(&keys::shard(shard)).map(damage::describe);
-        hole.or(mismatch.filter(|it| it.is_withdrawn).map(|it| it.detail))
+        soundness.hole_in(&keys::shard(shard)).map(damage::describe)
     }
 
     pub(super) async fn change_group(
@@ -109,7 +108,8 @@ impl Service {
         let (meta, mismatch) = found.await.unwrap_or_default();
         StoredResponse {
             bytes: meta.map(|(_, meta)| meta.bytes),
-            damage: self.damage_in(shard, mismatch).unwrap_or_default(),
+            damage: self.hole_in(shard).unwrap_or_default(),
+            withdrawn: mismatch.is_some_and(|it| it.is_withdrawn),
         }
     }
 }

@@ -54,6 +54,10 @@ impl Service {
         if let Some(retired) = reader.retired() {
             return Ok(Some(retired.cut));
         }
+        // The end of the copy would find the difference too, and stop the replica.
+        if self.readers.board().damage.mismatch(shard).is_some() {
+            return Err("a replica of it has wrong content: see status".to_owned());
+        }
         model::split::children(shard.number).ok_or("it was split as often as a shard can be")?;
         let decode =
             |cut: internal::Cut| inside(hashes, cut.at).map(|at| Cut { at, from: cut.from });

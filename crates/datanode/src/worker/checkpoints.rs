@@ -7,7 +7,7 @@
 //!
 //! A withdrawn replica answers each hash with an abstention, and never stops for a difference.
 
-use model::{Command, NodeId, ShardId};
+use model::{Command, Level, NodeId, ShardId};
 use storage::meta::ContentHash;
 
 use super::group::{Group, Proposal, Running};
@@ -71,8 +71,10 @@ impl Worker {
             return;
         };
         if group.abstains() {
-            if hash != ContentComparison::abstention(from).0 {
-                let hash = ContentComparison::abstention(self.node).0;
+            // An older node would take it for a hash that differs, and refuse requests.
+            let is_understood = self.levels.0.get(&from) >= Some(&Level::CONTENT_CHECKS);
+            if is_understood && hash != ContentComparison::ABSTENTION.0 {
+                let hash = ContentComparison::ABSTENTION.0;
                 let frame = turn.outputs.send.entry(from).or_default();
                 frame.push((shard, PeerMessage::Content { index, hash }));
             }

@@ -121,7 +121,7 @@ impl Running {
             tuning.quiesce_ticks
         };
         let done = !self.changed && self.distrust.is_none() && self.sending.is_empty();
-        done && !self.quarantined && self.replica.idle_ticks() >= Some(enough)
+        done && !self.quarantined && !self.is_withdrawn && self.replica.idle_ticks() >= Some(enough)
     }
 
     fn quiesce(&mut self, absences: &Absences, levels: &Levels) {

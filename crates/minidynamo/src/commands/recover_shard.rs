@@ -1,4 +1,4 @@
-//! `recover-shard TABLE SHARD --from NODE [--yes]`
+//! `recover-shard TABLE SHARD --from NODE [--accept-wrong-content] [--yes]`
 
 use serde_json::json;
 
@@ -18,6 +18,9 @@ pub struct Args {
     /// Id or address of the node that has the replica, from list-nodes
     #[arg(long, value_name = "NODE")]
     pub from: String,
+    /// Also recover from a replica that is withdrawn. Any of its items may be missing or outdated
+    #[arg(long)]
+    pub accept_wrong_content: bool,
     /// Don't ask for confirmation. The command only asks on a terminal
     #[arg(long)]
     pub yes: bool,
@@ -29,15 +32,22 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
         table,
         shard,
         from,
+        accept_wrong_content,
         yes,
     } = args;
-    let from = &id_of(from, context).await?;
+    let from_node = id_of(from, context).await?;
     if !yes
         && !confirm("Writes that this replica lacks will be lost. Are the others gone for good?")?
     {
         return Err(Failure::new("not confirmed: nothing was changed"));
     }
-    let new = context.client.recover_shard(table, *shard, from).await?;
+    let request = api::v1::RecoverShardRequest {
+        table: table.clone(),
+        shard: *shard,
+        from_node,
+        accept_wrong_content: *accept_wrong_content,
+    };
+    let new = context.client.recover_shard_with(request).await?;
     output::print(&if context.json() {
         json!({"table": table, "shard": new.shard, "items": new.items}).to_string()
     } else {

@@ -1,13 +1,13 @@
 //! Replicas that have lost items, although all their reads succeed.
 
-use api::v1::FileChecks;
+use api::v1::{FileChecks, RecoverShardRequest, SplitShardRequest};
 use model::{Key, ShardId};
 use storage::keys;
 use storage::snapshot::current_generation;
 use storage::state::{Batch, StateStore as _};
 
 use crate::support::cluster::{Client, Cluster};
-use crate::support::eventually;
+use crate::support::{eventually, within};
 
 /// Creates a table with the items `kept` and `lost`, and takes the second from so many nodes.
 /// Returns the batch that brings it back.
@@ -40,8 +40,8 @@ async fn is_verified(router: &Client) -> bool {
     shards[0].verification.unwrap().equal
 }
 
-#[tokio::test]
-async fn a_wrong_replica_votes_but_serves_nothing_even_after_a_restart() {
+/// The first node has a withdrawn replica, and the third is down.
+async fn with_withdrawn() -> (Cluster, Client) {
     let mut cluster = Cluster::start(3).await;
     let router = cluster.router().await;
     lose_item(&cluster, &router, 1).await;
@@ -51,6 +51,41 @@ async fn a_wrong_replica_votes_but_serves_nothing_even_after_a_restart() {
         !is_verified(&router).await && reports(&cluster).await[0].damaged_shards().len() == 1
     })
     .await;
+    (cluster, router)
+}
+
+#[tokio::test]
+async fn a_withdrawn_last_replica_recovers_its_shard_only_on_request() {
+    let (mut cluster, router) = with_withdrawn().await;
+    cluster.nodes[1].stop().await;
+    let from_node = cluster.nodes[0].id.to_string();
+    let recover = async |accept_wrong_content| {
+        let request = RecoverShardRequest {
+            table: "people".to_owned(),
+            shard: 0,
+            from_node: from_node.clone(),
+            accept_wrong_content,
+        };
+        router
+            .operator()
+            .recover_shard(within(router.deadline, request))
+            .await
+    };
+    eventually("the refusal says why", async || {
+        recover(false)
+            .await
+            .unwrap_err()
+            .message()
+            .contains("wrong content")
+    })
+    .await;
+    assert_eq!(recover(true).await.unwrap().get_ref().items, 1);
+    assert!(is_verified(&router).await);
+}
+
+#[tokio::test]
+async fn a_wrong_replica_votes_but_serves_nothing_even_after_a_restart() {
+    let (mut cluster, router) = with_withdrawn().await;
     router.put("people", "new", "value").await.unwrap();
     assert!(router.get("people", "lost").await.unwrap().is_some());
 
@@ -89,6 +124,17 @@ async fn wrong_replicas_serve_on_until_one_passes() {
             .all(|it| it.content_checks >= 3 && it.wrong_replicas.len() == 1)
     })
     .await;
+    let split = SplitShardRequest {
+        table: "people".to_owned(),
+        shard: 0,
+        at: Some(1 << 63),
+    };
+    let refusal = router
+        .operator()
+        .split_shard(within(router.deadline, split))
+        .await
+        .unwrap_err();
+    assert!(refusal.message().contains("damaged replica"), "{refusal}");
     assert!(router.get("people", "kept").await.unwrap().is_some());
 
     cluster.nodes[0].store.write(cure).unwrap();

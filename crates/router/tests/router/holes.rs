@@ -124,6 +124,7 @@ async fn no_shard_is_recovered_from_a_replica_with_a_hole() {
         table: "people".to_owned(),
         shard: 0,
         from_node: cluster.nodes[last].id.to_string(),
+        accept_wrong_content: true,
     };
     eventually("the refusal names the file", async || {
         let request = within(DEADLINE, request.clone());

@@ -9,6 +9,8 @@ pub struct CheckRecord {
     pub files_checked_at: Option<u64>,
     /// [`Soundness::digest_in`](crate::state::Soundness::digest_in) the replica's keys at that time.
     pub findings: u64,
+    /// [`Soundness::found`](crate::state::Soundness::found) at that time.
+    pub found: u64,
     /// Set from a failed check until the next one that passes.
     pub mismatch: Option<Mismatch>,
 }

@@ -124,14 +124,9 @@ impl Verifier {
         })
     }
 
-    /// The size that the items should have.
-    pub fn expected_bytes(&self) -> u64 {
-        self.expected.bytes
-    }
-
     /// Whether the result is known.
     pub fn is_done(&self) -> bool {
-        self.rest.is_none() || self.flaw.is_some()
+        self.rest.is_none()
     }
 
     /// Reads about so many bytes. After an error the check must begin again.
@@ -141,7 +136,9 @@ impl Verifier {
             match self.rest.as_mut().and_then(Iterator::next) {
                 Some(Ok((key, value))) => {
                     read += key.len() + value.len();
-                    self.flaw = self.add(&key, &value).err().map(|it| it.to_string());
+                    if let Err(flaw) = self.add(&key, &value) {
+                        self.flaw.get_or_insert_with(|| flaw.to_string());
+                    }
                 }
                 Some(Err(error)) if !mutant!(ReadErrorIsVerdict) => return Err(error),
                 _ => self.rest = None,

@@ -43,12 +43,16 @@ impl Finding {
 }
 
 impl Soundness {
+    /// How many findings are no longer listed.
+    pub fn forgotten(&self) -> u64 {
+        self.found.saturating_sub(self.findings.len() as u64)
+    }
+
     /// A number that changes when a file with keys of this range is found damaged, or is repaired.
-    /// A forgotten finding counts for all ranges. It is 0 if there was none.
+    /// It is 0 if there was none.
     pub fn digest_in(&self, range: &KeyRange) -> u64 {
-        let forgotten = self.found.saturating_sub(self.findings.len() as u64);
         let own = self.findings.iter().filter(|it| overlap(&it.keys, range));
-        own.fold(forgotten, |digest, it| {
+        own.fold(0, |digest, it| {
             xxh3_64_with_seed(&[it.repaired_at.is_some().into()], digest)
         })
     }

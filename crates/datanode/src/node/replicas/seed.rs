@@ -18,10 +18,11 @@ use storage::Fault;
 use storage::keys::Key;
 use storage::log::{LogError, LogReader, Read};
 use storage::meta::{ReplicaRecord, ReplicaState, ShardMeta};
-use storage::snapshot::copy_shard;
+use storage::snapshot::{Verifier, copy_shard};
 use storage::state::{Batch, StateStore, StoreError};
 
 use super::{Complete, Held, Replicas};
+use crate::content::record_of;
 use crate::node::plan::Standing;
 use crate::runtime::raft_entry;
 use crate::wire;
@@ -160,6 +161,16 @@ fn build(
             StateMachine::open(store.clone(), shard)?.ok_or(Broken::NotThere(shard))?;
         apply_rest(&mut machine, log, source)?;
         let (generation, mut meta) = (machine.generation(), machine.meta().clone());
+        // The operator has accepted this content. With the old hash, no node would take a snapshot.
+        if record_of(&**store, source)?
+            .mismatch
+            .is_some_and(|it| it.is_withdrawn)
+        {
+            let mut verifier = Verifier::against(&*store.view(), shard, generation, meta.clone())?;
+            verifier.step(usize::MAX)?;
+            let found = verifier.finish();
+            (meta.items, meta.bytes, meta.content) = (found.items, found.bytes, found.content);
+        }
         // New items must not get the versions of lost writes, or conditional writes would wrongly
         // succeed. The configuration's version is 2^32 higher with each recovery.
         meta.last_lsn.0 = meta.last_lsn.0.saturating_add(membership.version);

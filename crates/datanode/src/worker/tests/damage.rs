@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use api::Reason;
-use model::NodeId;
+use model::{Level, NodeId};
 
 use super::harness::{Harness, LOG_BYTES, SHARD, get, put};
 use super::members::{add, change};
@@ -161,6 +161,10 @@ fn withdrawn_replicas_serve_nothing_and_pass_the_leadership_on_even_to_a_damaged
     assert_eq!(settled(&mut harness).0, NODES[0]);
     harness.input(NODES[2], Input::Unsound([SHARD].into()));
     set_withdrawn(&mut harness, NODES[1], true);
+    // The leader learns that no follower is fit, and the group quiesces.
+    harness.settle_write(NODES[0], "a", "0");
+    harness.ticks(507);
+    assert!(harness.is_quiesced(NODES[0], SHARD));
     set_withdrawn(&mut harness, NODES[0], true);
     let reads = [NODES[0], NODES[1]].map(|it| harness.ask(it, get("a")));
     harness.settle();
@@ -182,6 +186,10 @@ fn withdrawn_replicas_neither_stop_for_their_hashes_nor_outvote_the_others() {
         let others = harness.others(leader);
         for (node, hash) in NODES.into_iter().zip(1..) {
             harness.report_content(leader, node, 1, hash);
+            harness.input(
+                node,
+                Input::Levels(NODES.map(|it| (it, Level::CURRENT)).into()),
+            );
         }
         assert!(harness.status(leader).no_quorum);
         for node in &others[..count] {

@@ -35,6 +35,7 @@ pub(crate) struct Cluster<'a> {
     /// The replicas of shards without a row, such as retired parents.
     unlisted: BTreeMap<(TableId, NodeId), Vec<&'a ReplicaStatus>>,
     holes: BTreeSet<(ShardId, NodeId)>,
+    wrong: BTreeSet<(ShardId, NodeId)>,
     /// The average size of the nodes' disks, in bytes.
     usual_disk: f64,
     /// The part of all weight that stands for bytes, from 0 to 1.
@@ -56,6 +57,7 @@ impl<'a> Cluster<'a> {
             shards: BTreeMap::new(),
             unlisted: BTreeMap::new(),
             holes: BTreeSet::new(),
+            wrong: BTreeSet::new(),
             usual_disk: sizes.iter().sum::<f64>() / sizes.len().max(1) as f64,
             bytes_share: 0.0,
             weights: BTreeMap::new(),
@@ -63,6 +65,8 @@ impl<'a> Cluster<'a> {
         };
         for (&node, answer) in answers {
             let checks = answer.iter().flat_map(|answer| &answer.file_checks);
+            let wrong = checks.clone().flat_map(|it| &it.wrong_replicas);
+            cluster.wrong.extend(wrong.map(|it| (it.shard_id(), node)));
             let damaged = checks.flat_map(FileChecks::damaged_shards);
             cluster.holes.extend(damaged.map(|id| (id, node)));
             for replica in answer.iter().flat_map(|answer| &answer.replicas) {
@@ -195,9 +199,14 @@ impl<'a> Cluster<'a> {
         self.answer(node).is_some() && !self.works(id, node)
     }
 
-    /// Whether a node can't read a part of its replica, which may run nevertheless.
+    /// Whether a node can't read a part of its replica, or has withdrawn it. It may run nevertheless.
     pub(crate) fn has_hole(&self, id: ShardId, node: NodeId) -> bool {
         self.holes.contains(&(id, node))
+    }
+
+    /// Whether a copy of a replica would fail: it has a hole or wrong content, withdrawn or not.
+    pub(crate) fn is_unsound(&self, id: ShardId, node: NodeId) -> bool {
+        self.has_hole(id, node) || self.wrong.contains(&(id, node))
     }
 
     /// A shard's leader, and the members of its group.

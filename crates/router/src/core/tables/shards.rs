@@ -89,6 +89,7 @@ pub(crate) async fn recover(
     name: &TableName,
     number: u32,
     seed: NodeId,
+    accepts_wrong: bool,
     deadline: Instant,
 ) -> Result<(u32, u64), Error> {
     loop {
@@ -121,7 +122,7 @@ pub(crate) async fn recover(
             continue;
         }
         find(&entry.value, number)?;
-        check_recovery(admin, &answers, id, shard, seed).await?;
+        check_recovery(admin, &answers, id, shard, seed, accepts_wrong).await?;
         let new = shard.recovered(seed, rand::random());
         if entry.value.fate(new.number) == Fate::Unknown
             && record(admin, &entry, new.clone(), deadline).await?
@@ -141,6 +142,7 @@ async fn check_recovery(
     id: ShardId,
     shard: &Shard,
     seed: NodeId,
+    accepts_wrong: bool,
 ) -> Result<(), Error> {
     let snapshot = Arc::clone(&admin.directory.snapshot());
     let cluster = Cluster::new(&snapshot, answers);
@@ -180,6 +182,11 @@ async fn check_recovery(
             return Err(refused(format!(
                 "data node {seed} can't copy the shard, because {}; choose another node, or restore a backup",
                 stored.damage
+            )));
+        }
+        if stored.withdrawn && !accepts_wrong {
+            return Err(refused(format!(
+                "the replica on data node {seed} has wrong content; choose another node, restore a backup, or add --accept-wrong-content"
             )));
         }
         match stored.bytes {

@@ -45,6 +45,14 @@ pub(crate) async fn recover_shard(
     let table = convert::table_name("table", &request.table)?;
     let seed = ids::node("from_node", &request.from_node)?;
     let admin = database.admin(call, Some(&table), Right::Operator)?;
-    let (shard, items) = shards::recover(admin, &table, request.shard, seed, call.deadline).await?;
+    let (shard, items) = shards::recover(
+        admin,
+        &table,
+        request.shard,
+        seed,
+        request.accept_wrong_content,
+        call.deadline,
+    )
+    .await?;
     Ok(RecoverShardResponse { shard, items })
 }

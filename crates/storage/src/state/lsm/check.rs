@@ -3,7 +3,7 @@
 //!
 //! | damaged | repair |
 //! |---|---|
-//! | a table | a [rewrite](super::merge::salvage). What it can't read is a [hole](Hole), until the node drops those keys or the file is right again |
+//! | a table | a [rewrite](super::merge::salvage). What it can't read is a [hole](super::version::Hole), until the node drops those keys or the file is right again |
 //! | the journal | a flush, because the memtable has its batches |
 //! | the list | a new list |
 
@@ -22,7 +22,6 @@ use super::findings::now;
 use super::format::{Health, Table};
 use super::list::{self, List};
 use super::merge::salvage;
-use super::version::Hole;
 use super::{Shared, journal, uncached};
 use crate::Fault;
 use crate::keys::{KeyRange, overlap};
@@ -229,19 +228,26 @@ impl Shared {
     /// Ends the finding of a hole's file if that is right again. The file stays, and reads ask it.
     /// A table in a run is left to its rewrite.
     fn has_recovered(&self, table: &Arc<Table>, pause: Duration) -> bool {
-        let is_own = |it: &Hole| Arc::ptr_eq(&it.table, table);
-        let has_hole = self.views.version().tree.holes.iter().any(is_own);
+        let mut holes = self.views.version().tree.holes.clone();
+        holes.retain(|it| Arc::ptr_eq(&it.table, table));
         let expected = (u64::MAX, table.listed.checksum);
-        let is_right = has_hole
-            && self
+        if holes.is_empty()
+            || !self
                 .has_checksum(table.path(), expected, pause)
-                .unwrap_or(false);
-        if is_right {
-            let _ = uncached::evict(table.path());
-            table.note_recovery();
-            self.save_checks();
+                .unwrap_or(false)
+        {
+            return false;
         }
-        is_right
+        let _ = uncached::evict(table.path());
+        table.close_file();
+        // A block that was wrong before it was written leaves the checksum right.
+        let mut entries = holes.into_iter().flat_map(|it| it.table.range(it.keys));
+        if entries.any(|it| it.is_err()) {
+            return false;
+        }
+        *table.health.lock() = Health::Sound;
+        self.save_checks();
+        true
     }
 
     fn check_journal(&self, pause: Duration) -> Result<Option<String>, StoreError> {

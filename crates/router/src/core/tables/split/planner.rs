@@ -78,7 +78,7 @@ fn obstacle(cluster: &Cluster<'_>, id: ShardId, node: NodeId) -> Option<&'static
     };
     if replica.behind {
         Some("is behind: wait until it has caught up")
-    } else if cluster.has_hole(id, node) {
+    } else if cluster.is_unsound(id, node) {
         Some("has a damaged replica of it: wait for the repair")
     } else if member.draining {
         Some("is being drained: wait for that")

@@ -298,7 +298,7 @@ pub(super) fn leaders_at_once(cluster: &Cluster<'_>) -> usize {
 
 /// A damaged replica can't be copied, and may wait for an operator.
 fn may_change(cluster: &Cluster<'_>, id: ShardId, shard: &Shard) -> bool {
-    !cluster.is_splitting(id) && !shard.nodes.iter().any(|&it| cluster.has_hole(id, it))
+    !cluster.is_splitting(id) && !shard.nodes.iter().any(|&it| cluster.is_unsound(id, it))
 }
 
 fn count<'a>(nodes: impl Iterator<Item = &'a NodeId>) -> BTreeMap<NodeId, i64> {

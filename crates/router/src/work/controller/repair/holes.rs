@@ -19,7 +19,7 @@ use crate::core::placement::Cluster;
 /// Whether a shard's leader is known to have no hole. Older versions don't report theirs.
 pub(super) fn has_sound_leader(cluster: &Cluster<'_>, id: ShardId) -> bool {
     cluster.group(id).is_some_and(|(leader, _)| {
-        cluster.level(leader) >= Some(Level::HOLES) && !cluster.has_hole(id, leader)
+        cluster.level(leader) >= Some(Level::HOLES) && !cluster.is_unsound(id, leader)
             || mutant!(StopWithoutSoundLeader)
     })
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use api::internal::{
     Configuration, Cut, DescribeResponse, Disk, Extent, Member, ReplicaState, ReplicaStatus,
 };
-use api::v1::{DamagedFile, DamagedReplica, FileChecks};
+use api::v1::{DamagedFile, DamagedReplica, FileChecks, WrongReplica};
 use coordination::records::MemberRecord;
 use model::{Level, NodeId, Table, TableId, TableState};
 
@@ -35,6 +35,8 @@ struct World {
     stopped: Vec<(usize, u64)>,
     /// The nodes with a hole in the first shard.
     holes: Vec<u64>,
+    /// Those on which it has wrong content, and still serves.
+    wrong: Vec<u64>,
     /// Changes what a node reports.
     report: fn(u64, &mut Vec<ReplicaStatus>),
     /// Whether learners catch up.
@@ -93,6 +95,7 @@ impl World {
             disks: BTreeMap::new(),
             stopped: Vec::new(),
             holes: Vec::new(),
+            wrong: Vec::new(),
             report: |_, _| {},
             transfers: true,
             planner: Planner::new(Timing::default()),
@@ -162,8 +165,12 @@ impl World {
         };
         DescribeResponse {
             replicas,
-            file_checks: self.holes.contains(&node).then(|| FileChecks {
-                findings: vec![hole],
+            file_checks: Some(FileChecks {
+                findings: Vec::from_iter(self.holes.contains(&node).then_some(hole)),
+                wrong_replicas: Vec::from_iter(self.wrong.contains(&node).then(|| WrongReplica {
+                    table_id: 7,
+                    ..WrongReplica::default()
+                })),
                 ..FileChecks::default()
             }),
             disk: self.disks.get(&node).copied(),

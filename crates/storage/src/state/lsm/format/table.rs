@@ -226,10 +226,9 @@ impl Table {
         self.is_removed.store(true, Relaxed);
     }
 
-    /// The file has its checksum again. It may be a new file of the same name.
-    pub(crate) fn note_recovery(&self) {
+    /// The next read opens the file again, which an operator may have replaced.
+    pub(crate) fn close_file(&self) {
         self.blocks.close_file();
-        *self.health.lock() = Health::Sound;
     }
 
     /// A failed get may stop a replica. So until its rewrite, a table with a bad block in its filter
