@@ -14,7 +14,6 @@
 
 mod schedule;
 
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -101,10 +100,10 @@ impl ContentChecks {
     ) -> Result<Verified, SnapshotError> {
         let before = unconfirmed.clone().or_else(|| self.mismatch(shard));
         let soundness = self.store.soundness();
-        let verifier = self.begin(shard).await?;
+        let reading = self.begin(shard).await?;
         let begun = Instant::now();
-        let own = pin!(self.finish(verifier, priority));
-        let peers = pin!(async {
+        let own = Box::pin(self.finish(reading, priority));
+        let peers = Box::pin(async {
             let Some(it) = &unconfirmed else { return false };
             self.any_peer_passes(shard, it.index).await || mutant!(WithdrawnWithoutPeer)
         });

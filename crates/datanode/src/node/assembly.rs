@@ -329,9 +329,7 @@ impl Common {
         };
         let (content, hosted) = (service.content_checks(), replicas.clone());
         let checking = async move {
-            content
-                .run(|| async { hosted.lock().await.creation_times() })
-                .await
+            Box::pin(content.run(|| async { hosted.lock().await.creation_times() })).await
         };
         let sampler = Sampler {
             store: self.store.clone(),

@@ -65,10 +65,10 @@ pub fn verify_shard(view: Arc<dyn StateView>, shard: ShardId) -> Result<Verified
     let mut verifier = Verifier::new(&*view, shard)?;
     drop(view);
     verifier.step(usize::MAX)?;
-    let verified = verifier.finish();
-    match &verified.flaw {
+    let found = verifier.finish();
+    match &found.flaw {
         Some(flaw) => Err(StoreError::Damaged(format!("shard {shard}: {flaw}")).into()),
-        None => Ok(verified),
+        None => Ok(found),
     }
 }
 

@@ -38,11 +38,11 @@ pub(crate) enum Operation {
 /// and the last sequence number. Removes no batch before all checks have passed.
 pub(crate) fn replay(
     dir: &Path,
-    list: &List,
+    listed: &List,
     free_bytes: u64,
     mut apply: impl FnMut(SeqNo, Operation),
 ) -> io::Result<(Journal, Option<SeqNo>)> {
-    let (first, flushed) = (list.journal, list.flushed.unwrap_or(0));
+    let (first, flushed) = (listed.journal, listed.flushed.unwrap_or(0));
     directory::remove(dir.join(COPY))?;
     let (mut files, mut last) = (files(dir)?, None);
     files.retain(|it| it.0 >= first);
