@@ -458,6 +458,12 @@ catalogue! {
         needs: "a bad sector in the log",
         caught_by: Ci("lost-log", "log-can-be-read"),
     }
+    NoRoomForMark "no-room-for-mark" {
+        mistake: "A batch may fill its segment, so that no mark says that it was synced.",
+        violates: "what a replica acknowledged is durable",
+        needs: "a bad sector in a last batch that ends with its segment",
+        caught_by: Test("storage"),
+    }
     SegmentNamedBeforeSync "segment-named-before-sync" {
         mistake: "A fresh segment of the log takes its place before its content is synced, what recovery has copied into it included.",
         violates: "a node can't start: its log is damaged; confirmed writes are lost",

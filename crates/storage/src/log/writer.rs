@@ -9,7 +9,7 @@ use model::ShardId;
 use parking_lot::RwLock;
 
 use super::admit::admit;
-use super::batch::{self, Builder, PAGE};
+use super::batch::{self, Builder, PAGE, SECTOR};
 use super::files::{Active, Files};
 use super::forward::{Collector, Portion};
 use super::index::Index;
@@ -73,8 +73,11 @@ impl Log {
             .read()
             .unlisted
             .add_to(&mut self.builder, segment, offset);
-        if !self.active.has_room(self.builder.len()) {
-            self.roll(self.builder.len())?;
+        // Without a mark after it, a damaged last batch would look torn.
+        let mark = if mutant!(NoRoomForMark) { 0 } else { SECTOR };
+        let needed = self.builder.len() + mark;
+        if !self.active.has_room(needed) {
+            self.roll(needed)?;
         }
         let numbers = (self.next_batch, self.synced);
         let (start, zeroed) = (self.active.end, self.active.written);
