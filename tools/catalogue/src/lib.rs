@@ -464,6 +464,12 @@ catalogue! {
         needs: "a bad sector in a last batch that ends with its segment",
         caught_by: Test("storage"),
     }
+    TornSegmentContinued "torn-segment-continued" {
+        mistake: "The log continues in a segment that has records of a torn batch, but no header of a batch.",
+        violates: "what a replica acknowledged is durable",
+        needs: "a torn first batch, then a lost write of records of the same lengths",
+        caught_by: Test("storage"),
+    }
     SegmentNamedBeforeSync "segment-named-before-sync" {
         mistake: "A fresh segment of the log takes its place before its content is synced, what recovery has copied into it included.",
         violates: "a node can't start: its log is damaged; confirmed writes are lost",

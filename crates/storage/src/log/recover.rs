@@ -89,7 +89,8 @@ struct Ending {
     groups: BTreeSet<ShardId>,
     /// Total size of the later batches.
     tail_bytes: u64,
-    /// Whether the segment looks as if it was never written.
+    /// Whether the segment has only zeros after its header. Anything else may be records of a torn
+    /// batch. Their checksums are valid, so a lost write over them would bring them back.
     untouched: bool,
 }
 

@@ -187,7 +187,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Called at an unreadable batch of the last segment. Searches all data after it for proof that
-    /// the batch was durable, and raises `synced`. Returns whether there is any valid header.
+    /// the batch was durable, and raises `synced`. Returns whether there is anything but zeros.
     pub(super) fn search_rest(&mut self) -> Result<bool, LogError> {
         let has_begun = self
             .header_at(self.offset)?
@@ -197,6 +197,10 @@ impl<'a> Scanner<'a> {
             if let Some(header) = self.header_at(offset)? {
                 self.synced = self.synced.max(header.synced);
                 found = true;
+            }
+            if !found && !mutant!(TornSegmentContinued) {
+                let sector = self.window.get(offset, SECTOR as usize);
+                found = sector.map_err(self.segment.context("read"))? != [0; SECTOR as usize];
             }
         }
         // The proof may be in a page that the disk can't read.
