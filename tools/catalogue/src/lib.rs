@@ -470,6 +470,12 @@ catalogue! {
         needs: "a torn first batch, then a lost write of records of the same lengths",
         caught_by: Test("storage"),
     }
+    ForeignRecordsSalvaged "foreign-records-salvaged" {
+        mistake: "Recovery keeps the intact records of a batch whose header or directory contradicts them.",
+        violates: "what a replica acknowledged is durable",
+        needs: "a stale sector with records that were written for the same place",
+        caught_by: Test("storage"),
+    }
     SegmentNamedBeforeSync "segment-named-before-sync" {
         mistake: "A fresh segment of the log takes its place before its content is synced, what recovery has copied into it included.",
         violates: "a node can't start: its log is damaged; confirmed writes are lost",

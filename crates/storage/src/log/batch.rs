@@ -26,6 +26,8 @@ pub(super) const SECTOR: u64 = 512;
 pub(super) const PAGE: u64 = 4096;
 /// Length of the header before the records.
 pub(super) const HEADER_LEN: usize = 48;
+/// Each record of a batch is intact, but some are from another write to the same place.
+pub(super) const FOREIGN_RECORDS: record::Malformed = "these are not the records of this header";
 
 const MAGIC: u32 = u32::from_le_bytes(*b"mdbt");
 const RECORDS: u8 = 1;
@@ -123,7 +125,7 @@ pub(super) fn parse_records<'a>(
         views.push((place, record::parse(bytes, seal, place)?));
     }
     if views.len() != header.count as usize || seal.check(offset, &contents) != header.contents {
-        return Err("these are not the records of this header");
+        return Err(FOREIGN_RECORDS);
     }
     Ok(views)
 }

@@ -210,6 +210,9 @@ impl Recovery {
                 continue;
             }
             let damage = scanner.missing("it was synced").to_string();
+            if scanner.met_foreign_records() {
+                self.salvage.foreign.insert(segment.batch(number));
+            }
             scanner.skip_damage(end)?;
             if directories.is_empty() {
                 directories = salvage::directories(&self.index, segment.number())?;

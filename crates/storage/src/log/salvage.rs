@@ -3,6 +3,7 @@
 //! | a durable batch can't be read, and | hit are |
 //! |---|---|
 //! | its [directory](super::directory) can | the groups whose own records in the batch can't be read |
+//! | its header or directory shows that an intact record is from another write | all groups of the batch |
 //! | it has no directory yet, or that is damaged too | all groups |
 //!
 //! The log forgets a group that was hit, because the lost record may have been a vote. It writes
@@ -29,6 +30,8 @@ pub(super) struct Salvage {
     hit: BTreeMap<ShardId, String>,
     /// The damaged batches without a directory, and a description of the first one.
     unlisted: Option<(BTreeSet<BatchId>, String)>,
+    /// The batches in which a valid checksum does not prove that a record is right.
+    pub(super) foreign: BTreeSet<BatchId>,
 }
 
 impl Salvage {
@@ -64,7 +67,14 @@ impl Salvage {
                 continue;
             };
             for &(offset, group) in records {
-                match scanner.record_at(offset)? {
+                let record = scanner.record_at(offset)?;
+                if record.is_some_and(|view| view.group != group) {
+                    self.foreign.insert(batch);
+                }
+            }
+            let trusted = !self.foreign.contains(&batch) || mutant!(ForeignRecordsSalvaged);
+            for &(offset, group) in records {
+                match scanner.record_at(offset)?.filter(|_| trusted) {
                     Some(view) => self.apply(index, batch, offset, &view),
                     None => drop(self.hit.insert(group, damage.to_owned())),
                 }

@@ -160,6 +160,11 @@ impl<'a> Scanner<'a> {
         }
     }
 
+    /// Whether the unreadable batch has records of another write, whose checksums are valid.
+    pub(super) fn met_foreign_records(&self) -> bool {
+        self.stopped_by == batch::FOREIGN_RECORDS
+    }
+
     /// The record at this offset, unless it is damaged.
     pub(super) fn record_at(&mut self, offset: u64) -> Result<Option<View<'_>>, LogError> {
         let head = self.window.get(offset, record::HEADER_LEN);
