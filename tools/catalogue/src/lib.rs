@@ -476,6 +476,12 @@ catalogue! {
         needs: "a stale sector with records that were written for the same place",
         caught_by: Test("storage"),
     }
+    SuccessorNotNoted "successor-not-noted" {
+        mistake: "A segment does not name the next one, so the log seems to end with it if that file is lost.",
+        violates: "what a replica acknowledged is durable",
+        needs: "the loss of the log's newest file",
+        caught_by: Test("storage"),
+    }
     SegmentNamedBeforeSync "segment-named-before-sync" {
         mistake: "A fresh segment of the log takes its place before its content is synced, what recovery has copied into it included.",
         violates: "a node can't start: its log is damaged; confirmed writes are lost",

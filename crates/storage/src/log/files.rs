@@ -174,6 +174,7 @@ impl Files {
         let mut active = Active {
             segment: Arc::new(Segment {
                 header,
+                successor: None,
                 seal: Seal::new(header.salt, number),
                 file,
                 capacity,

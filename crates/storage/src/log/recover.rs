@@ -1,7 +1,7 @@
 //! Recovery: opens the log from the files on disk.
 //!
 //! 1. The header of the newest segment determines which segments are in use. All of them must
-//!    exist.
+//!    exist, and the newest must not name a successor.
 //! 2. Each segment is read from its first batch on. All but the newest must be complete. In the
 //!    newest, the first unreadable batch is the end of the log, unless later data shows that this
 //!    batch was durable.
@@ -137,6 +137,9 @@ impl Recovery {
         // durable first.
         self.sync_dir()?;
         self.remove_leftovers(last.header.oldest)?;
+        for (segment, next) in whole.iter().zip(whole.iter().skip(1)) {
+            segment.note_successor(&next.header)?;
+        }
         let active = if ending.untouched && repair.is_empty() && last.header.format == FORMAT {
             Self::reuse(last)?
         } else {
@@ -179,8 +182,14 @@ impl Recovery {
             .rev()
             .take_while(|number| numbers.contains(number));
         let first = present.last().unwrap_or(newest);
-        let open = |number| Segment::open(disk, dir, &self.files.options, number, first);
-        let last = Arc::new(open(newest)?);
+        let open = |number, oldest| Segment::open(disk, dir, &self.files.options, number, oldest);
+        // If the newest header is damaged, only its copy shows whether a missing file was in use.
+        let previous = (first < newest).then(|| open(newest - 1, first));
+        let copy = previous.and_then(|previous| previous.ok()?.successor);
+        let last = Arc::new(open(newest, copy.map_or(first, |copy| copy.oldest))?);
+        if let Some(next) = last.successor {
+            return Err(LogError::damaged(next.segment, 0, "the file is missing"));
+        }
         let oldest = last.header.oldest;
         if oldest > newest {
             return Err(LogError::damaged(newest, 0, "the oldest segment is newer"));
@@ -189,7 +198,7 @@ impl Recovery {
             if !numbers.contains(&number) {
                 return Err(LogError::damaged(number, 0, "the file is missing"));
             }
-            let segment = Arc::new(open(number)?);
+            let segment = Arc::new(open(number, oldest)?);
             self.index.segments.insert(number, segment);
         }
         self.index.segments.insert(newest, Arc::clone(&last));
@@ -268,6 +277,7 @@ impl Recovery {
                 Ok(())
             },
         )?;
+        last.note_successor(&header)?;
         let freed = self.index.take_free(oldest);
         for segment in freed {
             self.files.release(segment.number(), segment.capacity)?;

@@ -17,6 +17,10 @@
 //! A segment is created under the name `….new`, written, synced and only then renamed, and the
 //! directory is synced. So a file `….log` always has a complete header, unless the disk is faulty.
 //!
+//! Once the next segment has its name, a copy of its header is written at byte 512. It shows that
+//! the log does not end here, should that file get lost. The copy is optional, and a start adds it
+//! where it is missing.
+//!
 //! Magic and format have their own checksum, at the same position in all future formats. So a newer
 //! format can be distinguished from a damaged header.
 
@@ -25,7 +29,7 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::batch::{Header, PAGE};
+use super::batch::{Header, PAGE, SECTOR};
 use super::record::{BatchId, Seal};
 use super::{LogError, LogOptions};
 use crate::disk::{Disk, DiskFile};
@@ -38,6 +42,8 @@ pub(super) const DATA_START: u64 = PAGE;
 
 const MAGIC: [u8; 8] = *b"minidlog";
 const HEADER_LEN: usize = 56;
+/// The position of the copy of the next segment's header.
+const SUCCESSOR_AT: usize = SECTOR as usize;
 
 /// The header in a segment's first page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,6 +118,8 @@ impl SegmentHeader {
 /// An open segment.
 pub(super) struct Segment {
     pub(super) header: SegmentHeader,
+    /// The copy of the next segment's header that the file had when it was opened.
+    pub(super) successor: Option<SegmentHeader>,
     pub(super) seal: Seal,
     pub(super) file: Arc<dyn DiskFile>,
     /// Length of the file in bytes.
@@ -172,14 +180,33 @@ impl Segment {
                 }
             }
         };
+        let successor = match read(SUCCESSOR_AT as u64) {
+            Ok(bytes) => SegmentHeader::decode(&bytes, segment.wrapping_add(1)).ok(),
+            Err(_) if skip_unreadable => None,
+            Err(error) => return Err(error),
+        };
         let capacity = file.len().map_err(context("get the length of"))?;
         Ok(Self {
             header,
+            successor,
             seal: Seal::new(header.salt, segment),
             file,
             capacity,
             skip_unreadable,
         })
+    }
+
+    /// Records durably that the log continues in another segment, whose name must be durable.
+    pub(super) fn note_successor(&self, next: &SegmentHeader) -> Result<(), LogError> {
+        if self.successor.is_some() || mutant!(SuccessorNotNoted) {
+            return Ok(());
+        }
+        // Write the whole page, because the kernel may be unable to read it.
+        let mut page = self.header.encode();
+        page[SUCCESSOR_AT..][..HEADER_LEN].copy_from_slice(&next.encode()[..HEADER_LEN]);
+        let written = self.file.write_all_at(&page, 0);
+        written.map_err(self.context("write to"))?;
+        self.file.sync_data().map_err(self.context("sync"))
     }
 
     /// Adds the failed operation to an error, for `map_err`.

@@ -205,6 +205,7 @@ impl Log {
             salt: self.files.options.salt,
         };
         let fresh = self.files.create(header, needed, |_| Ok(()))?;
+        self.active.segment.note_successor(&header)?;
         self.files.retire(&self.active);
         self.active = fresh;
         let freed = {

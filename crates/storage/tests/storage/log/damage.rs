@@ -228,15 +228,13 @@ fn a_missing_segment_is_named() {
                     assert_eq!((segment, &*detail), (*number, "the file is missing"));
                     true
                 }
-                // A segment that was already released, or the newest one: see below.
+                // A segment that was already released.
                 _ => false,
             }
         })
         .collect();
     assert!(counts.iter().filter(|counts| **counts).count() > 2);
-    // Without the newest file, the previous one ends in a batch that no later data contradicts. No
-    // log can detect that its end was removed.
-    assert_eq!(counts.last(), Some(&false));
+    assert_eq!(counts.last(), Some(&true));
 }
 
 /// A log in which 20 groups have voted, each in a batch of its own. Eight batches fill a page.
