@@ -482,6 +482,12 @@ catalogue! {
         needs: "the loss of the log's newest file",
         caught_by: Test("storage"),
     }
+    CutSegmentTakenForTorn "cut-segment-taken-for-torn" {
+        mistake: "Recovery takes the missing end of the newest segment for a torn write.",
+        violates: "what a replica acknowledged is durable",
+        needs: "a file of the log that is cut off",
+        caught_by: Test("storage"),
+    }
     SegmentNamedBeforeSync "segment-named-before-sync" {
         mistake: "A fresh segment of the log takes its place before its content is synced, what recovery has copied into it included.",
         violates: "a node can't start: its log is damaged; confirmed writes are lost",

@@ -354,6 +354,10 @@ fn read_ending(segment: &Segment) -> Result<Ending, LogError> {
         }
         ends.insert(scanner.next - 1, scanner.offset);
     }
+    if scanner.is_cut()? && !mutant!(CutSegmentTakenForTorn) {
+        let (number, len) = (segment.number(), segment.capacity);
+        return Err(LogError::damaged(number, len, "the file is cut off"));
+    }
     let (last, synced) = (scanner.next - 1, scanner.synced);
     let tail_start = ends.get(&synced).copied().unwrap_or(DATA_START);
     Ok(Ending {

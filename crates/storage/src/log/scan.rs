@@ -17,6 +17,9 @@
 //! The log doesn't wait for marks. Suppose that the power fails right after a sync, before the mark
 //! has reached the disk, *and* a bit flips in exactly that last batch. The batch is then treated as
 //! torn. Only a second sync could prevent this.
+//!
+//! If a disk loses the last batches *together with* their mark, the rest is a valid earlier log. One
+//! lost page can do that, or a newest file that is cut where both a page and a batch begin.
 
 use std::collections::BTreeSet;
 
@@ -215,6 +218,14 @@ impl<'a> Scanner<'a> {
             self.synced = self.synced.max(self.next);
         }
         Ok(found)
+    }
+
+    /// Called at the end of the last segment's batches. Returns whether the file has lost its end.
+    /// No crash does that, because the file has all its pages before it gets its name.
+    pub(super) fn is_cut(&mut self) -> Result<bool, LogError> {
+        let len = self.segment.capacity;
+        let stride = self.header_at(self.offset)?.map_or(0, |it| it.stride());
+        Ok(len <= DATA_START || !len.is_multiple_of(PAGE) || self.offset + stride > len)
     }
 
     /// The error for a missing batch that must exist.
