@@ -488,6 +488,12 @@ catalogue! {
         needs: "a file of the log that is cut off",
         caught_by: Test("storage"),
     }
+    LogChangedBeforeCheck "log-changed-before-check" {
+        mistake: "A start removes segments before it checks that no group lacks an entry.",
+        violates: "what a replica acknowledged is durable",
+        needs: "a damaged header of the newest segment, and the loss of the segment before it",
+        caught_by: Test("storage"),
+    }
     SegmentNamedBeforeSync "segment-named-before-sync" {
         mistake: "A fresh segment of the log takes its place before its content is synced, what recovery has copied into it included.",
         violates: "a node can't start: its log is damaged; confirmed writes are lost",

@@ -132,6 +132,9 @@ impl Recovery {
             &mut repair,
         );
         let last_batch = ending.last + u64::from(!repair.is_empty());
+        if !mutant!(LogChangedBeforeCheck) {
+            self.check_gaps(newest, &damaged)?;
+        }
 
         // The following steps change files because of the newest header, so its name must be
         // durable first.
@@ -145,7 +148,7 @@ impl Recovery {
         } else {
             self.copy_tail(&last, &ending, repair)?
         };
-        self.check_gaps(active.segment.number())?;
+        self.check_gaps(active.segment.number(), &damaged)?;
         Ok(Log {
             damaged,
             ..self.into_log(active, last_batch)
@@ -322,9 +325,10 @@ impl Recovery {
         Ok(())
     }
 
-    fn check_gaps(&self, newest: u64) -> Result<(), LogError> {
+    /// Fails if a group lacks an entry, unless it is known to be damaged.
+    fn check_gaps(&self, newest: u64, damaged: &BTreeMap<ShardId, String>) -> Result<(), LogError> {
         for (id, group) in &self.index.groups {
-            if let Some(index) = group.gap() {
+            if let Some(index) = group.gap().filter(|_| !damaged.contains_key(id)) {
                 let detail = format!("entry {index} of group {id} is missing");
                 return Err(LogError::damaged(newest, 0, detail));
             }
