@@ -458,6 +458,42 @@ catalogue! {
         needs: "a bad sector in the log",
         caught_by: Ci("lost-log", "log-can-be-read"),
     }
+    NoRoomForMark "no-room-for-mark" {
+        mistake: "A batch may fill its segment, so that no mark says that it was synced.",
+        violates: "what a replica acknowledged is durable",
+        needs: "a bad sector in a last batch that ends with its segment",
+        caught_by: Test("storage"),
+    }
+    TornSegmentContinued "torn-segment-continued" {
+        mistake: "The log continues in a segment that has records of a torn batch, but no header of a batch.",
+        violates: "what a replica acknowledged is durable",
+        needs: "a torn first batch, then a lost write of records of the same lengths",
+        caught_by: Test("storage"),
+    }
+    ForeignRecordsSalvaged "foreign-records-salvaged" {
+        mistake: "Recovery keeps the intact records of a batch whose header or directory contradicts them.",
+        violates: "what a replica acknowledged is durable",
+        needs: "a stale sector with records that were written for the same place",
+        caught_by: Test("storage"),
+    }
+    SuccessorNotNoted "successor-not-noted" {
+        mistake: "A segment does not name the next one, so the log seems to end with it if that file is lost.",
+        violates: "what a replica acknowledged is durable",
+        needs: "the loss of the log's newest file",
+        caught_by: Test("storage"),
+    }
+    CutSegmentTakenForTorn "cut-segment-taken-for-torn" {
+        mistake: "Recovery takes the missing end of the newest segment for a torn write.",
+        violates: "what a replica acknowledged is durable",
+        needs: "a file of the log that is cut off",
+        caught_by: Test("storage"),
+    }
+    LogChangedBeforeCheck "log-changed-before-check" {
+        mistake: "A start removes segments before it checks that no group lacks an entry.",
+        violates: "what a replica acknowledged is durable",
+        needs: "a damaged header of the newest segment, and the loss of the segment before it",
+        caught_by: Test("storage"),
+    }
     SegmentNamedBeforeSync "segment-named-before-sync" {
         mistake: "A fresh segment of the log takes its place before its content is synced, what recovery has copied into it included.",
         violates: "a node can't start: its log is damaged; confirmed writes are lost",

@@ -1,7 +1,7 @@
 //! Recovery: opens the log from the files on disk.
 //!
 //! 1. The header of the newest segment determines which segments are in use. All of them must
-//!    exist.
+//!    exist, and the newest must not name a successor.
 //! 2. Each segment is read from its first batch on. All but the newest must be complete. In the
 //!    newest, the first unreadable batch is the end of the log, unless later data shows that this
 //!    batch was durable.
@@ -89,7 +89,8 @@ struct Ending {
     groups: BTreeSet<ShardId>,
     /// Total size of the later batches.
     tail_bytes: u64,
-    /// Whether the segment looks as if it was never written.
+    /// Whether the segment has only zeros after its header. Anything else may be records of a torn
+    /// batch. Their checksums are valid, so a lost write over them would bring them back.
     untouched: bool,
 }
 
@@ -131,17 +132,23 @@ impl Recovery {
             &mut repair,
         );
         let last_batch = ending.last + u64::from(!repair.is_empty());
+        if !mutant!(LogChangedBeforeCheck) {
+            self.check_gaps(newest, &damaged)?;
+        }
 
         // The following steps change files because of the newest header, so its name must be
         // durable first.
         self.sync_dir()?;
         self.remove_leftovers(last.header.oldest)?;
+        for (segment, next) in whole.iter().zip(whole.iter().skip(1)) {
+            segment.note_successor(&next.header)?;
+        }
         let active = if ending.untouched && repair.is_empty() && last.header.format == FORMAT {
             Self::reuse(last)?
         } else {
             self.copy_tail(&last, &ending, repair)?
         };
-        self.check_gaps(active.segment.number())?;
+        self.check_gaps(active.segment.number(), &damaged)?;
         Ok(Log {
             damaged,
             ..self.into_log(active, last_batch)
@@ -178,8 +185,14 @@ impl Recovery {
             .rev()
             .take_while(|number| numbers.contains(number));
         let first = present.last().unwrap_or(newest);
-        let open = |number| Segment::open(disk, dir, &self.files.options, number, first);
-        let last = Arc::new(open(newest)?);
+        let open = |number, oldest| Segment::open(disk, dir, &self.files.options, number, oldest);
+        // If the newest header is damaged, only its copy shows whether a missing file was in use.
+        let previous = (first < newest).then(|| open(newest - 1, first));
+        let copy = previous.and_then(|previous| previous.ok()?.successor);
+        let last = Arc::new(open(newest, copy.map_or(first, |copy| copy.oldest))?);
+        if let Some(next) = last.successor {
+            return Err(LogError::damaged(next.segment, 0, "the file is missing"));
+        }
         let oldest = last.header.oldest;
         if oldest > newest {
             return Err(LogError::damaged(newest, 0, "the oldest segment is newer"));
@@ -188,7 +201,7 @@ impl Recovery {
             if !numbers.contains(&number) {
                 return Err(LogError::damaged(number, 0, "the file is missing"));
             }
-            let segment = Arc::new(open(number)?);
+            let segment = Arc::new(open(number, oldest)?);
             self.index.segments.insert(number, segment);
         }
         self.index.segments.insert(newest, Arc::clone(&last));
@@ -209,6 +222,9 @@ impl Recovery {
                 continue;
             }
             let damage = scanner.missing("it was synced").to_string();
+            if scanner.met_foreign_records() {
+                self.salvage.foreign.insert(segment.batch(number));
+            }
             scanner.skip_damage(end)?;
             if directories.is_empty() {
                 directories = salvage::directories(&self.index, segment.number())?;
@@ -264,6 +280,7 @@ impl Recovery {
                 Ok(())
             },
         )?;
+        last.note_successor(&header)?;
         let freed = self.index.take_free(oldest);
         for segment in freed {
             self.files.release(segment.number(), segment.capacity)?;
@@ -308,9 +325,10 @@ impl Recovery {
         Ok(())
     }
 
-    fn check_gaps(&self, newest: u64) -> Result<(), LogError> {
+    /// Fails if a group lacks an entry, unless it is known to be damaged.
+    fn check_gaps(&self, newest: u64, damaged: &BTreeMap<ShardId, String>) -> Result<(), LogError> {
         for (id, group) in &self.index.groups {
-            if let Some(index) = group.gap() {
+            if let Some(index) = group.gap().filter(|_| !damaged.contains_key(id)) {
                 let detail = format!("entry {index} of group {id} is missing");
                 return Err(LogError::damaged(newest, 0, detail));
             }
@@ -339,6 +357,10 @@ fn read_ending(segment: &Segment) -> Result<Ending, LogError> {
             scanner.skip_damage(scanner.synced + 1)?;
         }
         ends.insert(scanner.next - 1, scanner.offset);
+    }
+    if scanner.is_cut()? && !mutant!(CutSegmentTakenForTorn) {
+        let (number, len) = (segment.number(), segment.capacity);
+        return Err(LogError::damaged(number, len, "the file is cut off"));
     }
     let (last, synced) = (scanner.next - 1, scanner.synced);
     let tail_start = ends.get(&synced).copied().unwrap_or(DATA_START);

@@ -17,6 +17,9 @@
 //! The log doesn't wait for marks. Suppose that the power fails right after a sync, before the mark
 //! has reached the disk, *and* a bit flips in exactly that last batch. The batch is then treated as
 //! torn. Only a second sync could prevent this.
+//!
+//! If a disk loses the last batches *together with* their mark, the rest is a valid earlier log. One
+//! lost page can do that, or a newest file that is cut where both a page and a batch begin.
 
 use std::collections::BTreeSet;
 
@@ -160,6 +163,11 @@ impl<'a> Scanner<'a> {
         }
     }
 
+    /// Whether the unreadable batch has records of another write, whose checksums are valid.
+    pub(super) fn met_foreign_records(&self) -> bool {
+        self.stopped_by == batch::FOREIGN_RECORDS
+    }
+
     /// The record at this offset, unless it is damaged.
     pub(super) fn record_at(&mut self, offset: u64) -> Result<Option<View<'_>>, LogError> {
         let head = self.window.get(offset, record::HEADER_LEN);
@@ -187,7 +195,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Called at an unreadable batch of the last segment. Searches all data after it for proof that
-    /// the batch was durable, and raises `synced`. Returns whether there is any valid header.
+    /// the batch was durable, and raises `synced`. Returns whether there is anything but zeros.
     pub(super) fn search_rest(&mut self) -> Result<bool, LogError> {
         let has_begun = self
             .header_at(self.offset)?
@@ -198,6 +206,10 @@ impl<'a> Scanner<'a> {
                 self.synced = self.synced.max(header.synced);
                 found = true;
             }
+            if !found && !mutant!(TornSegmentContinued) {
+                let sector = self.window.get(offset, SECTOR as usize);
+                found = sector.map_err(self.segment.context("read"))? != [0; SECTOR as usize];
+            }
         }
         // The proof may be in a page that the disk can't read.
         let page = self.offset / PAGE;
@@ -206,6 +218,14 @@ impl<'a> Scanner<'a> {
             self.synced = self.synced.max(self.next);
         }
         Ok(found)
+    }
+
+    /// Called at the end of the last segment's batches. Returns whether the file has lost its end.
+    /// No crash does that, because the file has all its pages before it gets its name.
+    pub(super) fn is_cut(&mut self) -> Result<bool, LogError> {
+        let len = self.segment.capacity;
+        let stride = self.header_at(self.offset)?.map_or(0, |it| it.stride());
+        Ok(len <= DATA_START || !len.is_multiple_of(PAGE) || self.offset + stride > len)
     }
 
     /// The error for a missing batch that must exist.
