@@ -91,6 +91,13 @@ pub struct ClusterRecord {
     pub format: u32,
 }
 
+/// At `/level`: the tree may have records of this level.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LevelRecord {
+    /// It never falls. A process below it does not start.
+    pub level: Level,
+}
+
 /// At `/members/<node>`: a data node that has joined the cluster. The record outlives the node's
 /// sessions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -348,6 +355,7 @@ record_in_envelope! {
     LiveNodeRecord: |record, node| *node == Node::Live(record.id),
     RouterRecord: |_, node| matches!(node, Node::Router(_)),
     BackupIdsRecord: |_, node| *node == Node::BackupIds,
+    LevelRecord: |_, node| *node == Node::Level,
     KeysUsedRecord: |_, node| *node == Node::KeysUsed,
     NameRecord: |_, node| matches!(node, Node::Name(_)),
     DeletedRecord: |_, node| matches!(node, Node::Tombstones(_)),

@@ -3,6 +3,7 @@
 //! | caller | operations |
 //! |---|---|
 //! | every process, first | [`initialise`]: agree on one cluster id and one tree |
+//! | every process, around its registration | [`check_start_level`], [`finish_upgrade`] |
 //! | router | [`register_router`], [`read_tables`], [`create_table`], take part in the [`Election`] of the controller |
 //! | data node | [`read_member`], [`change_member`], [`register_live_node`], [`read_tombstones`], [`confirm_destroyed`], [`sweep_tombstones`] |
 //! | controller | [`set_table_state`], [`set_table_placement`], [`remove_table`], [`restore_table`] |
@@ -35,6 +36,7 @@ mod format_1;
 mod initialise;
 mod jobs;
 mod ledger;
+mod level;
 mod nodes;
 mod reading;
 mod removal;
@@ -42,7 +44,8 @@ mod restoration;
 mod routers;
 mod state;
 
-use model::{NodeId, TableId, TableState};
+use model::level::COMPATIBLE_WITH;
+use model::{Level, NodeId, TableId, TableState};
 
 pub use creation::{Creation, create_table, create_with_indexes};
 pub use election::{Election, Leadership};
@@ -54,6 +57,7 @@ pub use ledger::{
     Beginning, Decided, begin_transaction, create_decided, decide_transaction, finish_transaction,
     list_transactions, read_transaction, read_transactions,
 };
+pub use level::{check_start_level, finish_upgrade, raise_level};
 pub use nodes::{change_member, drain_node, node_at_address, read_member, register_live_node};
 pub use reading::{
     Found, Listing, Versioned, find_table, is_removed, read_cluster, read_each_table,
@@ -82,6 +86,14 @@ pub enum Error {
         /// The missing path.
         path: String,
     },
+    /// The process withholds a level that the cluster uses.
+    #[error(
+        "the cluster's upgrade is finished, so it can't go back: start without {COMPATIBLE_WITH}"
+    )]
+    UpgradeFinished,
+    /// The cluster uses a level that this version does not know.
+    #[error("the cluster was upgraded to a later release (level {}): start that release", .0.0)]
+    LaterRelease(Level),
     /// Another process has changed the table since it was read.
     #[error("table {table} was changed or removed meanwhile")]
     Changed {
@@ -128,6 +140,11 @@ pub enum Error {
 }
 
 impl Error {
+    /// Whether the process must end, because its level is below the cluster's.
+    pub fn is_level_too_low(&self) -> bool {
+        matches!(self, Self::UpgradeFinished | Self::LaterRelease(_))
+    }
+
     /// Whether the write may have been applied or may still be applied.
     pub fn outcome_unknown(&self) -> bool {
         matches!(self, Self::Store(error) if error.outcome_unknown())

@@ -3,6 +3,7 @@
 //! | path | kind | content |
 //! |---|---|---|
 //! | `/cluster` | persistent | [`ClusterRecord`](crate::records::ClusterRecord); each removal of a table writes it again, so that its version increases |
+//! | `/level` | persistent | [`LevelRecord`](crate::records::LevelRecord); created when all processes have announced the level |
 //! | `/members/<node>` | persistent | [`MemberRecord`](crate::records::MemberRecord): a data node and its last known address |
 //! | `/nodes/<node>` | ephemeral | [`LiveNodeRecord`](crate::records::LiveNodeRecord): the data node is alive |
 //! | `/routers/<router>` | ephemeral | [`RouterRecord`](crate::records::RouterRecord) |
@@ -40,6 +41,8 @@ pub const TRANSACTION_BUCKETS: u8 = 64;
 pub enum Node {
     /// The cluster's identity.
     Cluster,
+    /// The level that a process needs to start.
+    Level,
     /// Parent of the members.
     Members,
     /// A data node that has joined the cluster.
@@ -162,6 +165,7 @@ impl fmt::Display for Node {
         match self {
             Self::BackupIds => f.write_str("/backup-ids"),
             Self::Cluster => f.write_str("/cluster"),
+            Self::Level => f.write_str("/level"),
             Self::Backups => f.write_str("/backups"),
             Self::BackupStore => f.write_str("/backup-store"),
             Self::KeysUsed => f.write_str("/keys-used"),
@@ -221,6 +225,7 @@ fn parse_components(components: &[&str]) -> Option<Node> {
     Some(match *components {
         ["backup-ids"] => Node::BackupIds,
         ["cluster"] => Node::Cluster,
+        ["level"] => Node::Level,
         ["backups"] => Node::Backups,
         ["backup-store"] => Node::BackupStore,
         ["keys-used"] => Node::KeysUsed,
@@ -272,7 +277,11 @@ mod tests {
     fn node() -> impl Strategy<Value = Node> {
         let name = "[A-Za-z0-9_.-]{3,20}".prop_map(|name| name.parse().unwrap());
         prop_oneof![
-            proptest::sample::select(Node::parents().chain([Node::Cluster]).collect::<Vec<_>>()),
+            proptest::sample::select(
+                Node::parents()
+                    .chain([Node::Cluster, Node::Level])
+                    .collect::<Vec<_>>()
+            ),
             any::<u64>().prop_map(|id| Node::Member(NodeId(id))),
             any::<u64>().prop_map(|id| Node::Live(NodeId(id))),
             any::<u64>().prop_map(|id| Node::Router(RouterId(id))),
@@ -314,6 +323,7 @@ mod tests {
     #[test]
     fn paths_are_pinned_because_other_versions_read_them() {
         let cases = [
+            (Node::Level, "/level"),
             (Node::Member(NodeId(1)), "/members/0000000000000001"),
             (Node::Live(NodeId(1)), "/nodes/0000000000000001"),
             (

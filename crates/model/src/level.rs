@@ -2,8 +2,16 @@
 //!
 //! Each process announces its level in ZooKeeper. A message, command or record of a new level is
 //! only used when all processes that must read it know that level.
+//!
+//! A process can announce the level of the last release in place of its own. It then writes nothing
+//! that this release can't read, so that an operator can go back to it.
 
 use serde::{Deserialize, Serialize};
+
+/// The environment variable that names the release whose level a process announces.
+pub const COMPATIBLE_WITH: &str = "MINIDYNAMO_COMPATIBLE_WITH";
+/// The release to which this version can go back.
+pub const LAST_RELEASE: &str = "0.4.0";
 
 /// The messages, commands and records that a process knows. A level includes all lower ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -44,6 +52,18 @@ impl Level {
     pub const CONTENT_CHECKS: Self = Self(14);
     /// The level of this version.
     pub const CURRENT: Self = Self::CONTENT_CHECKS;
+    /// The level of [`LAST_RELEASE`].
+    pub const OF_LAST_RELEASE: Self = Self::REGIONS;
+
+    /// Completes the advice to upgrade a process that lacks this level. It may be upgraded already,
+    /// and only withhold the level.
+    pub fn advise(self, to_upgrade: &str) -> String {
+        if self > Self::OF_LAST_RELEASE {
+            format!("{to_upgrade}, and remove {COMPATIBLE_WITH} where it is set")
+        } else {
+            to_upgrade.to_owned()
+        }
+    }
 }
 
 impl Default for Level {

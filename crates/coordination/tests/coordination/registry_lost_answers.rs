@@ -240,6 +240,20 @@ async fn the_last_confirmation_leaves_nothing_behind() {
 }
 
 #[tokio::test]
+async fn a_late_write_does_not_lower_the_level() {
+    let levels = [1, 2, 3].map(|step| model::Level(model::Level::CURRENT.0 + step));
+    for script in scripts() {
+        let Stage { store, lossy, .. } = stage(&script).await;
+        for level in levels {
+            registry::raise_level(&lossy, level).await.unwrap();
+        }
+        lossy.land().await;
+        let checked = registry::check_start_level(&*store, levels[1]).await;
+        assert_eq!(checked, Err(registry::Error::LaterRelease(levels[2])));
+    }
+}
+
+#[tokio::test]
 async fn nodes_and_routers_are_registered_once() {
     for script in scripts() {
         let member = MemberRecord {
