@@ -157,8 +157,13 @@ impl Instance {
         patient: bool,
     ) -> Result<Self, StartError> {
         let new_id = NodeId(rand::random());
-        let mut data_dir =
-            DataDir::open(&*options.storage, &options.data_dir, options.moved, new_id)?;
+        let mut data_dir = DataDir::open(
+            &*options.storage,
+            &options.data_dir,
+            options.moved,
+            new_id,
+            options.level,
+        )?;
         let (options, limits) = space::prepare(options).map_err(|source| StartError::Data {
             dir: data_dir.path().display().to_string(),
             detail: format!("can't read the free space of its disk: {source}"),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use coordination::Connect;
 use environment::Environment;
+use model::Level;
 use rpc::local::LocalNodes;
 use storage::log::LogOptions;
 
@@ -26,6 +27,8 @@ pub struct Options {
     pub advertise: Option<String>,
     /// The node's zone. Placement puts a shard's replicas in different zones if possible.
     pub zone: Option<String>,
+    /// The level that the node announces. It writes nothing that a release of this level can't read.
+    pub level: Level,
     pub tuning: Tuning,
     /// The node refuses puts if the disk has fewer free bytes than this. Defaults to a twentieth of
     /// the disk, at most 10 GiB.
@@ -70,6 +73,7 @@ impl Options {
             listen,
             advertise: None,
             zone: None,
+            level: Level::CURRENT,
             tuning: Tuning::default(),
             min_free_bytes: None,
             shares_disk: false,

@@ -417,6 +417,18 @@ catalogue! {
         needs: "a deposed controller whose request arrives after the move was withdrawn",
         caught_by: Test("datanode"),
     }
+    NodeLevelFalls "node-level-falls" {
+        mistake: "A node announces the last release's level on a directory of a later format.",
+        violates: "levels never fall; the last release reads all that a compatible node has stored",
+        needs: "a start with MINIDYNAMO_COMPATIBLE_WITH after one without it",
+        caught_by: Test("datanode"),
+    }
+    StartsBelowClusterLevel "starts-below-cluster-level" {
+        mistake: "A process starts although the cluster may have records above its level.",
+        violates: "a finished upgrade stays finished",
+        needs: "a start with MINIDYNAMO_COMPATIBLE_WITH after all processes ran without it",
+        caught_by: Test("coordination"),
+    }
     LevelUnchecked "level-unchecked" {
         mistake: "A leader uses a level that a member of its group does not know.",
         violates: "no replica stops",

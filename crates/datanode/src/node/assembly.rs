@@ -371,7 +371,7 @@ impl Common {
                 epoch: None,
                 void_to: None,
                 draining: false,
-                level: model::Level::CURRENT,
+                level: options.level,
             },
             known: last_known.take_for(&data_dir),
             last_known,

@@ -19,15 +19,19 @@ use std::sync::Arc;
 
 use coordination::records::Epoch;
 use environment::Offload;
-use model::{ClusterId, KeyHash, NodeId};
+use model::{ClusterId, KeyHash, Level, NodeId};
 use serde::{Deserialize, Serialize};
 use storage::disk::Disk;
 
 use super::epoch::Held;
 use crate::device::{DataDirError, Lock, Storage};
 
-/// The directory format that this version writes.
-const FORMAT: u32 = 4;
+/// The directory format that this version writes. It says that the node may have announced
+/// [`Level::CONTENT_CHECKS`]. Leaders rely on that level from then on, so it must never fall.
+const FORMAT: u32 = 5;
+/// The format of a node that announces [`Level::OF_LAST_RELEASE`].
+const FORMAT_OF_LAST_RELEASE: u32 = 4;
+const FIRST_FORMAT_WITH_CHECKSUM: u32 = 4;
 /// Formats 2 and 3 lack the identity's checksum, and the store converts their list of files. In
 /// format 1, items had no attributes.
 const OLDEST_FORMAT: u32 = 2;
@@ -41,6 +45,8 @@ pub(super) struct DataDir {
     path: PathBuf,
     disk: Arc<dyn Disk>,
     identity: Identity,
+    /// The format for the level of this process.
+    format: u32,
     lock: Lock,
 }
 
@@ -67,12 +73,14 @@ fn is_nothing(millis: &u64) -> bool {
 
 impl DataDir {
     /// Opens and locks a directory. If it does not exist, it is created for a node with the id
-    /// `new_id`. A copy is refused unless `moved` is set.
+    /// `new_id`. A copy is refused unless `moved` is set. So is a format that is too new for
+    /// `level`, which the node will announce.
     pub(super) fn open(
         storage: &dyn Storage,
         path: &Path,
         moved: bool,
         new_id: NodeId,
+        level: Level,
     ) -> Result<Self, DataDirError> {
         let io = |context| {
             move |source| DataDirError::Io {
@@ -80,6 +88,11 @@ impl DataDir {
                 context,
                 source,
             }
+        };
+        let format = if level > Level::OF_LAST_RELEASE {
+            FORMAT
+        } else {
+            FORMAT_OF_LAST_RELEASE
         };
         let disk = storage.disk();
         disk.create_dir_all(path).map_err(io("can't create it"))?;
@@ -99,7 +112,7 @@ impl DataDir {
                     });
                 }
                 let identity = Identity {
-                    format: FORMAT,
+                    format,
                     node: new_id,
                     cluster: None,
                     epochs: Held::default(),
@@ -113,6 +126,12 @@ impl DataDir {
             }
             Err(source) => return Err(io("can't read identity.json")(source)),
         };
+        if identity.format > format && !mutant!(NodeLevelFalls) {
+            return Err(DataDirError::NoWayBack {
+                path: path.to_owned(),
+                found: identity.format,
+            });
+        }
         // The node can start on a full disk. The old mark then stays.
         if let Err(error) = storage.mark(path) {
             tracing::warn!(
@@ -124,6 +143,7 @@ impl DataDir {
             path: path.to_owned(),
             disk,
             identity,
+            format,
             lock,
         })
     }
@@ -150,13 +170,13 @@ impl DataDir {
     }
 
     /// Call it before the store opens, because an older release would take the store's new files
-    /// for damaged or empty.
+    /// for damaged or empty. The node announces its level only afterwards.
     pub(super) fn raise_format(&mut self) -> Result<(), DataDirError> {
-        if self.identity.format == FORMAT {
+        if self.identity.format == self.format {
             return Ok(());
         }
         self.replace(Identity {
-            format: FORMAT,
+            format: self.format,
             ..self.identity.clone()
         })
     }
@@ -265,7 +285,7 @@ impl Identity {
             });
         }
         let identity: Self = serde_json::from_slice(json).map_err(damaged)?;
-        if format == FORMAT
+        if format >= FIRST_FORMAT_WITH_CHECKSUM
             && identity.sealed().map_err(damaged)?.checksum != identity.checksum
             && !mutant!(IdentityNotChecked)
         {
@@ -284,7 +304,7 @@ impl Identity {
             json[bit / 8] ^= 1 << (bit % 8);
             Self::parse(path, &json)
                 .ok()
-                .filter(|it| it.format == FORMAT)
+                .filter(|it| it.format >= FIRST_FORMAT_WITH_CHECKSUM)
         })?;
         tracing::warn!(file = %path.join(IDENTITY).display(), "a flipped bit was corrected");
         Some(identity)
@@ -342,7 +362,7 @@ mod tests {
     use crate::device::{Place, RealStorage};
 
     fn open(path: &Path, new_id: u64) -> Result<DataDir, DataDirError> {
-        DataDir::open(&RealStorage, path, false, NodeId(new_id))
+        DataDir::open(&RealStorage, path, false, NodeId(new_id), Level::CURRENT)
     }
 
     /// A disk in memory for one test.
@@ -373,20 +393,22 @@ mod tests {
     fn an_identity_is_whole_wherever_the_power_goes() {
         let path = Path::new("/node");
         let whole = SimStorage(SimDisk::new());
-        let mut data = DataDir::open(&whole, path, false, NodeId(1)).unwrap();
+        let mut data = DataDir::open(&whole, path, false, NodeId(1), Level::CURRENT).unwrap();
         data.join(ClusterId(7)).unwrap();
         for cut in 1..=whole.0.changes() {
             for seed in 0..20 {
                 let storage = SimStorage(SimDisk::new());
                 storage.0.cut_power_at(cut);
-                let opened = DataDir::open(&storage, path, false, NodeId(1));
+                let opened = DataDir::open(&storage, path, false, NodeId(1), Level::CURRENT);
                 let joined = opened.and_then(|mut data| data.join(ClusterId(7)).map(|()| data));
                 assert!(joined.is_err(), "cut {cut}");
                 let storage = SimStorage(storage.0.crash(seed));
                 // The id was not durable, so no other process has seen it. A new id does no harm.
-                let mut data = DataDir::open(&storage, path, false, NodeId(2)).unwrap();
+                let mut data =
+                    DataDir::open(&storage, path, false, NodeId(2), Level::CURRENT).unwrap();
                 data.join(ClusterId(7)).unwrap();
-                let again = DataDir::open(&storage, path, false, NodeId(3)).unwrap();
+                let again =
+                    DataDir::open(&storage, path, false, NodeId(3), Level::CURRENT).unwrap();
                 assert_eq!(again.node(), data.node(), "cut {cut}");
             }
         }
@@ -445,18 +467,26 @@ mod tests {
 
     #[test]
     fn one_flipped_bit_of_an_identity_is_corrected_and_two_are_refused() {
+        for level in [Level::OF_LAST_RELEASE, Level::CURRENT] {
+            flip_bits(level);
+        }
+    }
+
+    fn flip_bits(level: Level) {
         let (path, disk) = (Path::new("/node"), SimDisk::new());
-        let open = || DataDir::open(&SimStorage(disk.clone()), path, false, NodeId(1));
+        let open = || DataDir::open(&SimStorage(disk.clone()), path, false, NodeId(1), level);
         open().unwrap().join(ClusterId(7)).unwrap();
         open().unwrap().promise(450).unwrap();
         let file = path.join(IDENTITY);
         let whole = read(&disk, &file).unwrap();
         let flip = |at: usize, bit: usize| disk.flip_bit(&file, at as u64, bit as u8).unwrap();
-        for at in 0..whole.len() {
-            flip(at, at % 8);
+        // One bit turns each of the two formats into the other.
+        let format = whole.iter().position(u8::is_ascii_digit).unwrap();
+        for (at, bit) in (0..whole.len()).map(|at| (at, at % 8)).chain([(format, 0)]) {
+            flip(at, bit);
             let found = serde_json::to_vec_pretty(&open().unwrap().identity).unwrap();
             assert_eq!(found, whole, "{at}");
-            flip(at, at % 8);
+            flip(at, bit);
         }
         let promise = whole.windows(3).position(|it| it == b"450").unwrap();
         flip(promise, 0);
@@ -466,7 +496,11 @@ mod tests {
 
     #[cfg(feature = "mutants")]
     #[test]
-    fn the_mutant_is_noticed() {
+    fn the_mutants_are_noticed() {
+        assert!(mutants::is_noticed(
+            mutants::Mutant("NodeLevelFalls"),
+            the_format_follows_the_level_and_never_falls
+        ));
         assert!(mutants::is_noticed(
             mutants::Mutant("IdentityNotChecked"),
             one_flipped_bit_of_an_identity_is_corrected_and_two_are_refused
@@ -497,21 +531,37 @@ mod tests {
             fs::copy(file.path(), copy.join(file.file_name())).unwrap();
         }
         assert!(matches!(open(&copy, 1), Err(DataDirError::Copied(_))));
-        drop(DataDir::open(&RealStorage, &copy, true, NodeId(1)).unwrap());
+        drop(DataDir::open(&RealStorage, &copy, true, NodeId(1), Level::CURRENT).unwrap());
         assert_eq!(open(&copy, 2).unwrap().node(), NodeId(1), "said once");
     }
 
     #[test]
-    fn a_directory_of_the_older_format_opens_and_gets_the_present_one() {
-        let dir = tempfile::tempdir().unwrap();
-        let mut identity = open(dir.path(), 1).unwrap().identity;
-        identity.format = OLDEST_FORMAT;
-        identity
-            .write(&storage::disk::RealDisk, dir.path())
-            .unwrap();
-        open(dir.path(), 2).unwrap().raise_format().unwrap();
-        let stored = std::fs::read(dir.path().join(IDENTITY)).unwrap();
-        assert_eq!(Identity::parse(dir.path(), &stored).unwrap().format, FORMAT);
+    fn the_format_follows_the_level_and_never_falls() {
+        let (old, new) = (Level::OF_LAST_RELEASE, Level::CURRENT);
+        for (before, level, after) in [
+            (None, old, Some(4)),
+            (Some(2), old, Some(4)),
+            (Some(3), old, Some(4)),
+            (Some(4), old, Some(4)),
+            (Some(5), old, None),
+            (None, new, Some(5)),
+            (Some(2), new, Some(5)),
+            (Some(4), new, Some(5)),
+        ] {
+            let (path, storage) = (Path::new("/node"), SimStorage(SimDisk::new()));
+            let open = |level| DataDir::open(&storage, path, false, NodeId(1), level);
+            if let Some(format) = before {
+                let identity = Identity {
+                    format,
+                    ..open(new).unwrap().identity
+                };
+                identity.write(&storage.0, path).unwrap();
+            }
+            let started = open(level).and_then(|mut data| data.raise_format());
+            let is_refused = matches!(started, Err(DataDirError::NoWayBack { .. }));
+            assert_eq!(is_refused, after.is_none(), "{before:?} {level:?}");
+            assert_eq!(Some(open(new).unwrap().identity.format), after.or(before));
+        }
     }
 
     #[test]

@@ -156,6 +156,7 @@ impl From<registry::Error> for End {
     fn from(error: registry::Error) -> Self {
         match error {
             registry::Error::NodeAlive { .. } => Self::Fatal(error.to_string()),
+            _ if error.is_level_too_low() => Self::Fatal(error.to_string()),
             other => Self::Lost(other.to_string()),
         }
     }
@@ -288,6 +289,7 @@ impl Reconciler {
         if self.epoch_begun.is_some() {
             self.keep_place(store).await?;
         } else {
+            registry::check_start_level(store, self.member.level).await?;
             self.look_for_original(store).await?;
             self.free_address(store).await?;
             self.first_claim(&mut claim).await?;
@@ -296,6 +298,7 @@ impl Reconciler {
             self.begin_epoch(store).await?;
             tracing::info!(node = %self.member.id, "registered");
         }
+        registry::finish_upgrade(store, self.member.level).await;
         self.read_members(store).await?;
         self.read_all_tables(store).await?;
         self.converge(store, Scope::All).await?;
@@ -547,7 +550,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_run_continues_the_last_one_only_soon_and_on_the_same_directory() {
         let dir = tempfile::tempdir().unwrap();
-        let mut data_dir = DataDir::open(&RealStorage, dir.path(), false, NodeId(1)).unwrap();
+        let mut data_dir =
+            DataDir::open(&RealStorage, dir.path(), false, NodeId(1), Level::CURRENT).unwrap();
         let epoch = |number| Epoch {
             number,
             incarnation: 7,

@@ -29,10 +29,10 @@ impl Levels {
         mut members: impl Iterator<Item = Member>,
     ) -> Result<(), String> {
         match members.find(|member| self.of(*member).unwrap_or_default() < level) {
-            Some(old) if !mutant!(LevelUnchecked) => Err(format!(
+            Some(old) if !mutant!(LevelUnchecked) => Err(level.advise(&format!(
                 "data node {} runs an older version: upgrade it first",
                 NodeId(old.node)
-            )),
+            ))),
             _ => Ok(()),
         }
     }
@@ -46,5 +46,24 @@ impl Levels {
         // The level of a forgotten node may have been high.
         let used = group.members().filter_map(|member| self.of(member)).min();
         self.check(used.unwrap_or_default(), [learner.member].into_iter())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_single_member_uses_only_the_level_that_it_announces() {
+        let levels = Levels([(NodeId(1), Level::OF_LAST_RELEASE)].into());
+        let alone = || {
+            std::iter::once(Member {
+                id: raft::ReplicaId(1),
+                node: 1,
+            })
+        };
+        assert_eq!(levels.common(alone()), Level::OF_LAST_RELEASE);
+        let refused = levels.check(Level::CURRENT, alone()).unwrap_err();
+        assert!(refused.contains(model::level::COMPATIBLE_WITH), "{refused}");
     }
 }
