@@ -5,6 +5,7 @@
 //! | connect | retry with back-off |
 //! | read the cluster id. Data nodes create it, a router never does. It must be the same as before | retry |
 //! | before the first session: check that the cluster is not of the release 0bad24e | retry |
+//! | before the first session: check that the router's level is not below the cluster's | the router fails |
 //! | register under a new router id | retry |
 //! | update the directory, stand for controller, do background work, recover transactions | the session has expired: start again |
 //!
@@ -44,22 +45,23 @@ use crate::work::controller;
 use crate::work::duties;
 use crate::work::triggers::{Triggers, supervisor};
 
-/// Runs until `stop` is cancelled, then ends the session.
+/// Runs until `stop` is cancelled, then ends the session. An error says why the router must not
+/// start.
 pub(crate) async fn run(
     database: Arc<Database>,
     triggers: Arc<Triggers>,
     mut record: RouterRecord,
     stop: CancellationToken,
-) {
+) -> Result<(), String> {
     let mut cluster = None;
     while !stop.is_cancelled() {
         record.security = database.security();
         record.offer = share::offer(database.own_admin());
         let begin = begin(&database, &record, &mut cluster);
         let Some(session) = stop.run_until_cancelled(begin).await else {
-            return;
+            break;
         };
-        let session = Arc::new(session);
+        let session = Arc::new(session?);
         info!(router = %session.router, cluster = %session.cluster, "registered in ZooKeeper");
         database.sessions.begin(&session);
         let end = stop
@@ -76,21 +78,23 @@ pub(crate) async fn run(
             report(&database, "the ZooKeeper session has expired");
         }
     }
+    Ok(())
 }
 
-/// Connects and registers. Retries until it succeeds.
+/// Connects and registers. Retries until it succeeds, or the cluster refuses the router.
 async fn begin(
     database: &Database,
     record: &RouterRecord,
     cluster: &mut Option<ClusterId>,
-) -> Session {
+) -> Result<Session, String> {
     let mut backoff = Backoff::between(database.options.timing.coordination_backoff);
     let (mut told, mut told_format) = (false, false);
     loop {
         match try_begin(database, record, cluster).await {
-            Ok(session) => return session,
+            Ok(session) => return Ok(session),
             Err(reason) => {
                 match &reason {
+                    NoSession::Refused(error) => return Err(error.to_string()),
                     NoSession::Format1 if !told_format => {
                         told_format = true;
                         warn!("{reason}");
@@ -119,6 +123,8 @@ enum NoSession {
          cluster, and copy the tables with `minidynamo migrate`"
     )]
     Format1,
+    #[error(transparent)]
+    Refused(registry::Error),
     #[error("{0}")]
     Failed(String),
 }
@@ -165,6 +171,10 @@ async fn register(
         if is_old.map_err(|error| error.to_string())? {
             return Err(NoSession::Format1);
         }
+        match registry::check_start_level(store, record.level).await {
+            Err(error) if error.is_level_too_low() => return Err(NoSession::Refused(error)),
+            checked => checked.map_err(|error| error.to_string())?,
+        }
     }
     let seen = found.value.cluster_id;
     if let Some(known) = cluster.filter(|known| *known != seen)
@@ -179,6 +189,7 @@ async fn register(
     let router = RouterId(rand::random());
     let registered = registry::register_router(store, router, record).await;
     registered.map_err(|error| error.to_string())?;
+    registry::finish_upgrade(store, record.level).await;
     Ok((router, seen))
 }
 

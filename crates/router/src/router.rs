@@ -140,10 +140,6 @@ async fn listen(
         record,
         stop_session.clone(),
     );
-    let session = async {
-        session.await;
-        Ok(())
-    };
     let session = tokio::spawn(vital("the router's connection to ZooKeeper").watch(session));
     info!(%address, %advertised, "the router listens");
     Ok(RouterService {
@@ -192,7 +188,7 @@ fn first_record(options: &Options, advertised: &str, dynamodb: Option<SocketAddr
         backup_store_trouble: None,
         offer: RouterOffer::default(),
         distances: RouterDistances::default(),
-        level: model::Level::CURRENT,
+        level: options.level,
         security: RouterSecurity::default(),
         address: advertised.to_owned(),
         dynamodb: dynamodb.map(|dynamodb| reachable(dynamodb, advertised)),

@@ -642,6 +642,10 @@ pub struct StatusResponse {
     pub zookeeper_leader: ::prost::alloc::string::String,
     #[prost(string, tag = "27")]
     pub zookeeper_leader_zone: ::prost::alloc::string::String,
+    /// `reversible`: each process can go back to the last release. Otherwise `unfinished` or
+    /// `finished`. Empty from a router before 0.5.0.
+    #[prost(string, tag = "28")]
+    pub upgrade: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ZoneStatus {

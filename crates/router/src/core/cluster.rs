@@ -10,5 +10,6 @@ mod shards;
 mod splits;
 pub(crate) mod status;
 pub(crate) mod survey;
+mod upgrade;
 pub(crate) mod zones;
 pub(crate) mod zookeeper;

@@ -83,6 +83,9 @@ pub struct Options {
     pub access: Access,
     /// `None`: slow requests are not logged.
     pub slow_log: Option<Arc<SlowLog>>,
+    /// The level that the router announces. It writes nothing that a release of this level can't
+    /// read.
+    pub level: model::Level,
     /// Allow tables with one replica. Only for `dev --nodes 1`.
     pub allow_single_replica: bool,
     /// A read of a global index waits, up to a second, for the writes that this router has
@@ -126,6 +129,7 @@ impl Options {
             dynamodb: None,
             access: Access::default(),
             slow_log: None,
+            level: model::Level::CURRENT,
             allow_single_replica: false,
             fresh_index_reads: false,
             recent_writes: own_writes::PLACES,

@@ -1,6 +1,8 @@
 //! The life cycle of a router: start, loss of the coordination store, shutdown.
 
 use api::Reason;
+use coordination::registry;
+use model::Level;
 use router::{Options, StartError};
 use tonic::transport::Channel;
 use tonic_health::pb::health_client::HealthClient;
@@ -125,6 +127,28 @@ async fn a_change_missed_during_a_short_disconnect_is_caught_up_with() {
     );
     way.mend();
     client.put("people", "k", "v").await.unwrap();
+}
+
+#[tokio::test]
+async fn the_level_of_the_cluster_refuses_a_start_but_ends_no_running_router() {
+    let cluster = Cluster::start(0).await;
+    let (way, store) = (Flaky::new(&cluster.store), cluster.store.session());
+    registry::initialise(&*store).await.unwrap();
+    let mut options = cluster.options_through(&way);
+    options.level = Level::OF_LAST_RELEASE;
+    let running = router::start(options.clone()).await.unwrap();
+    running.ready().await.unwrap();
+    let first = running.id().unwrap();
+    registry::raise_level(&*store, Level::CURRENT)
+        .await
+        .unwrap();
+    way.expire().await;
+    eventually("there is a new session", async || {
+        running.id().is_some_and(|id| id != first)
+    })
+    .await;
+    let reason = router::start(options).await.unwrap().failed().await;
+    assert_eq!(reason, registry::Error::UpgradeFinished.to_string());
 }
 
 #[tokio::test]

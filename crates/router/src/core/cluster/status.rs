@@ -7,7 +7,7 @@ use std::time::Duration;
 use api::Error;
 use coordination::records::{EntryState, MemberRecord, RouterRecord, RouterSecurity};
 use coordination::{Server, registry};
-use model::{ClusterId, NodeId, RouterId, Table, TableState};
+use model::{ClusterId, Level, NodeId, RouterId, Table, TableState};
 use tokio::time::{Instant, timeout_at};
 
 use super::disks;
@@ -16,6 +16,7 @@ use super::security;
 use super::shards::Shards;
 use super::splits::{self, SplitCounts};
 use super::survey::{Survey, Surveys};
+use super::upgrade;
 use super::zones::{self, Home};
 use crate::core::access::last_used;
 use crate::core::admin::Admin;
@@ -51,6 +52,8 @@ pub(crate) struct Status {
     pub(crate) triggers: Vec<TriggerHealth>,
     /// Each with the time of its last use.
     pub(crate) access_keys: Vec<(String, Option<u64>)>,
+    /// The name of the [state](upgrade) of the upgrade.
+    pub(crate) upgrade: &'static str,
     /// What operators should know, apart from problems.
     pub(crate) notices: Vec<String>,
     /// Why the status may be outdated, or empty.
@@ -112,7 +115,8 @@ pub(crate) async fn status(
     ));
     notices.extend(disks::notices(&cluster.members, &answers));
     notices.extend(held_back(&tables, &cluster));
-    notices.extend(upgrade(&cluster));
+    let (upgrade, about_upgrade) = upgrade::examine(admin.options.level, &cluster.levels());
+    notices.extend(about_upgrade);
     notices.extend(repairs(&placed));
     notices.extend(without_sound_copy(&placed));
     let (splits, about_splits) = splits::examine(&placed, &admin.reports.oversized());
@@ -144,6 +148,7 @@ pub(crate) async fn status(
         backups: report::tables(admin),
         triggers: trigger_health::all(admin),
         access_keys,
+        upgrade,
         notices,
         outdated,
     })
@@ -173,27 +178,6 @@ fn held_back(tables: &[&Table], cluster: &Processes) -> Option<String> {
     let members = cluster.members.iter().map(|member| member.id);
     let away = members.filter(|node| placed.contains(node) && !cluster.live.contains(node));
     too_many_away(away.count(), cluster.members.len())
-}
-
-/// Names the processes that an upgrade has not reached yet.
-fn upgrade(cluster: &Processes) -> Option<String> {
-    let nodes = cluster
-        .members
-        .iter()
-        .map(|node| (node.address.clone(), node.level));
-    let routers = cluster.routers.values();
-    let all = nodes.chain(routers.map(|router| (router.address.clone(), router.level)));
-    let newest = all.clone().map(|(_, level)| level).max()?;
-    let older: Vec<_> = all
-        .filter(|(_, level)| *level < newest)
-        .map(|(address, _)| address)
-        .collect();
-    (!older.is_empty()).then(|| {
-        format!(
-            "These processes run an older version: {}.",
-            older.join(", ")
-        )
-    })
 }
 
 /// The progress of repairs, moves and drains.
@@ -345,6 +329,15 @@ struct Processes {
     live: BTreeSet<NodeId>,
     /// The start times of the pending transactions in the ledger.
     in_doubt: Vec<u64>,
+}
+
+impl Processes {
+    /// The address and the level of each.
+    fn levels(&self) -> Vec<(&str, Level)> {
+        let nodes = self.members.iter().map(|it| (&*it.address, it.level));
+        let routers = self.routers.values().map(|it| (&*it.address, it.level));
+        nodes.chain(routers).collect()
+    }
 }
 
 impl From<&Snapshot> for Processes {

@@ -331,7 +331,10 @@ impl<'a> Cluster<'a> {
         } else if !self.has_room(id, node) {
             Some("has too little free disk space: choose another node")
         } else if Some(member.level) < used {
-            Some("runs an older version than the shard's nodes: upgrade it first")
+            Some(
+                "runs an older version than the shard's nodes: upgrade it first, and remove \
+                 MINIDYNAMO_COMPATIBLE_WITH where it is set",
+            )
         } else {
             None
         }

@@ -83,14 +83,16 @@ impl Admin {
 pub(crate) async fn check_level(admin: &Admin, needed: Level) -> Result<(), Error> {
     if !all_know(admin, needed).await? {
         let message = "some processes run an older version: upgrade them first, see status";
-        return Err(Error::new(Reason::InvalidRequest, message));
+        return Err(Error::new(Reason::InvalidRequest, needed.advise(message)));
     }
     Ok(())
 }
 
-/// Whether all live processes know a level.
+/// Whether all live processes know a level. If so, the caller may write records of that level, so
+/// processes below it can't start any more.
 pub(crate) async fn all_know(admin: &Admin, needed: Level) -> Result<bool, Error> {
-    let routers = registry::read_routers(&*admin.sessions.connected()?.store).await;
+    let session = admin.sessions.connected()?;
+    let routers = registry::read_routers(&*session.store).await;
     let routers = routers.map_err(unavailable)?.entries.into_values();
     let snapshot = admin.directory.snapshot();
     let members = snapshot
@@ -100,5 +102,49 @@ pub(crate) async fn all_know(admin: &Admin, needed: Level) -> Result<bool, Error
     let mut levels = members
         .map(|it| it.level)
         .chain(routers.map(|it| it.value.level));
-    Ok(levels.all(|level| level >= needed))
+    let all_know = admin.options.level >= needed && levels.all(|level| level >= needed);
+    if all_know && needed > Level::OF_LAST_RELEASE {
+        let raised = registry::raise_level(&*session.store, needed).await;
+        raised.map_err(unavailable)?;
+    }
+    Ok(all_know)
+}
+
+#[cfg(test)]
+mod tests {
+    use coordination::Joined;
+    use coordination::embedded::Embedded;
+    use model::RouterId;
+    use model::level::COMPATIBLE_WITH;
+
+    use super::*;
+    use crate::core::database::Database;
+    use crate::core::options::Options;
+    use crate::core::session::Session;
+
+    #[tokio::test]
+    async fn a_new_feature_is_refused_or_raises_the_level_of_the_cluster_first() {
+        let (old, new) = (Level::OF_LAST_RELEASE, Level::CURRENT);
+        for (own, needed) in [(old, old), (old, new), (new, old), (new, new)] {
+            let embedded = Embedded::in_memory().unwrap();
+            let store = embedded.session();
+            let mut options = Options::new(Arc::new(embedded), ([127, 0, 0, 1], 0).into());
+            options.level = own;
+            let database = Database::new(options, None);
+            let session = Arc::new(Session {
+                router: RouterId(1),
+                cluster: registry::initialise(&*store).await.unwrap(),
+                ledger: Joined::new(store.clone()),
+                store: store.clone(),
+            });
+            database.sessions.begin(&session);
+            let checked = check_level(database.own_admin(), needed).await;
+            let refusal = checked
+                .err()
+                .map(|it| it.to_string().contains(COMPATIBLE_WITH));
+            assert_eq!(refusal, (own < needed).then_some(true));
+            let is_closed = registry::check_start_level(&*store, old).await.is_err();
+            assert_eq!(is_closed, (own, needed) == (new, new));
+        }
+    }
 }

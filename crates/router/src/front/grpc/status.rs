@@ -104,6 +104,7 @@ pub(crate) async fn status(
         behind_replicas: status.shards.behind.len() as u32,
         undecidable_transactions: undecidable.iter().map(ToString::to_string).collect(),
         notices: status.notices,
+        upgrade: status.upgrade.to_owned(),
         outdated: status.outdated,
         backups: backups.collect(),
         zookeeper_servers: zookeeper.collect(),
