@@ -59,7 +59,7 @@ server:
   # Flags of `minidynamo server`, like `slow-requests: 100ms`. The chart sets addresses and folders itself.
   settings:
     audit-log: /dev/stdout
-  # Variables, like `AWS_REGION: eu-west-1`.
+  # Variables, like `AWS_REGION: eu-west-1`. `MINIDYNAMO_COMPATIBLE_WITH` keeps the way back from an upgrade.
   env: {}
   # Further volumes, in the form that a pod has them.
   volumes: []

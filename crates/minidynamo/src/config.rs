@@ -15,6 +15,7 @@
 
 pub mod address;
 pub mod backup;
+pub(crate) mod compatibility;
 pub mod controls;
 pub mod datanode;
 pub mod defaults;
@@ -46,7 +47,8 @@ pub(crate) const AFTER_HELP: &str = "\
 An option can also be set in the environment (--data-dir: MINIDYNAMO_DATA_DIR) or in the
 file of --config (data_dir). A flag wins over the environment, which wins over the file.
 Only flags set --moved-data-dir, --controls, --rough, --rough-effects, --throttle and --expiry.
-config/minidynamo.sample.toml has every setting with its default.";
+config/minidynamo.sample.toml has every setting with its default.
+MINIDYNAMO_COMPATIBLE_WITH=0.4.0 keeps the data readable for that release, so you can go back.";
 
 /// Options of every role.
 #[derive(Debug, Clone, Default, clap::Args)]

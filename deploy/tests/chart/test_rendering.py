@@ -171,6 +171,11 @@ def test_a_platform_may_assign_the_user():
     assert set(pod["spec"]["securityContext"]) == {"runAsNonRoot", "seccompProfile", "fsGroupChangePolicy"}
 
 
+def test_the_way_back_can_be_kept() -> None:
+    pod = server(render("--set=server.env.MINIDYNAMO_COMPATIBLE_WITH=0.4.0"))
+    assert {"name": "MINIDYNAMO_COMPATIBLE_WITH", "value": "0.4.0"} in pod["spec"]["containers"][0]["env"]
+
+
 def test_values_stay_text():
     line = "ü: \"a\" 'b' \\n #c {{ .Release.Name }} %s <&> $(POD_NAME) $$"
     lines = f"{line}\n---\nkind: Pod\n"

@@ -216,6 +216,8 @@ pub fn status(status: &v1::StatusResponse) -> String {
         zookeeper_leader: &'a str,
         #[serde(skip_serializing_if = "str::is_empty")]
         zookeeper_leader_zone: &'a str,
+        #[serde(skip_serializing_if = "str::is_empty")]
+        upgrade: &'a str,
     }
     #[derive(Serialize)]
     struct AccessKey<'a> {
@@ -316,6 +318,7 @@ pub fn status(status: &v1::StatusResponse) -> String {
         splitting_shards: status.splitting_shards.try_into().ok(),
         oversized_shards: status.oversized_shards.try_into().ok(),
         notices: &status.notices,
+        upgrade: &status.upgrade,
         outdated: &status.outdated,
         backups: status
             .backups

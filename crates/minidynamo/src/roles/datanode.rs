@@ -82,6 +82,7 @@ pub(super) fn options(
     config::check_advertise(listen, settings.advertise.as_deref())?;
     let mut options = datanode::Options::new(sessions.clone(), data_dir, listen);
     options.advertise = settings.advertise;
+    options.level = config::compatibility::level()?;
     options.zone = settings.zone;
     options.min_free_bytes = settings.min_free_space.map(|Size(bytes)| bytes);
     options.tuning = tuning;

@@ -177,6 +177,8 @@ pub(super) struct Plan {
     pub(super) nodes: u32,
     pub(super) routers: u32,
     pub(super) data: Data,
+    /// The level that all parts announce.
+    pub(super) level: model::Level,
     /// What to import if the database has no tables.
     pub(super) seed: Vec<PathBuf>,
     pub(super) parameters: Vec<String>,
@@ -255,6 +257,7 @@ impl Plan {
             nodes,
             routers: count(settings.routers, defaults.routers),
             data: settings.data_dir.clone().map_or(Data::Temporary, directory),
+            level: config::compatibility::level()?,
             seed: settings.seed.clone().unwrap_or_default(),
             parameters: settings.parameter.clone().unwrap_or_default(),
             replaces_jar: false,
@@ -362,6 +365,7 @@ impl Dev {
             options.functions.clone_from(&plan.functions);
             plan.security.give_to(&mut options);
             options.local_nodes = local_nodes.clone();
+            options.level = plan.level;
             options.allow_single_replica = plan.nodes == 1;
             if plan.zookeeper.is_none() {
                 // At the first start, a router tries again until a node has created the cluster.
@@ -385,6 +389,7 @@ impl Dev {
             };
             options.environment.network = plan.security.network(Admits::Members);
             options.local_nodes = local_nodes.clone();
+            options.level = plan.level;
             options.tuning = plan.tuning.clone();
             options.tuning.hooks = controls.as_ref().map(|it| it.node_hooks());
             options.log.segment_bytes = plan.segment_bytes;
@@ -515,8 +520,9 @@ impl Role for Dev {
             routers.await.map_err(|error| error.to_string())
         };
         tokio::select! {
+            biased;
             started = started => drop(started?),
-            reason = self.refused() => return Err(reason),
+            reason = self.failed() => return Err(reason),
         }
         tokio::select! {
             acquainted = self.acquainted() => acquainted?,

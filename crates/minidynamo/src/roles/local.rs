@@ -14,10 +14,10 @@ use super::dev::{self, Data, Plan};
 use super::security::Security;
 use super::{directory, ports};
 use crate::config::defaults::FREE_PORT;
-use crate::config::dynamodb;
 use crate::config::local::Args;
 use crate::config::machine::Machine;
 use crate::config::triggers::Sections;
+use crate::config::{compatibility, dynamodb};
 use crate::failure::Failure;
 
 const MIB: u64 = 1 << 20;
@@ -36,6 +36,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         nodes: 1,
         routers: 1,
         data,
+        level: compatibility::level()?,
         seed: args.seed.clone(),
         parameters: args.parameter.clone(),
         replaces_jar: args.jar.is_some(),

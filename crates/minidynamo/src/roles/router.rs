@@ -75,6 +75,7 @@ pub(super) fn options(
     config::check_advertise(listen, settings.advertise.as_deref())?;
     let mut options = router::Options::new(sessions.clone(), listen);
     options.advertise = settings.advertise;
+    options.level = config::compatibility::level()?;
     options.dynamodb = dynamodb.options_for(listen, security.certificates().is_some())?;
     options.fresh_index_reads = dynamodb.fresh_index_reads.unwrap_or(false);
     backup.open()?.give_to(&mut options);
@@ -184,7 +185,7 @@ impl Role for Router {
     async fn ready(&self) -> Result<(), String> {
         tokio::select! {
             ready = self.service.ready() => ready.map_err(|error| error.to_string()),
-            reason = self.sessions.refused() => Err(reason),
+            reason = self.failed() => Err(reason),
         }
     }
 

@@ -16,7 +16,8 @@ file: each reads its own section and the common ones. Unknown keys are errors.
 
 Each flag below is also an environment variable: `--data-dir` is `MINIDYNAMO_DATA_DIR`. Flags \
 override the environment, and the environment overrides the file. `--print-config` prints the \
-result. An empty variable counts as not set. \
+result. An empty variable counts as not set, apart from \
+[`MINIDYNAMO_COMPATIBLE_WITH`](../operating/upgrading.md#keeping-a-way-back). \
 A few options, such as `--moved-data-dir`, exist [only as flags](commands.md).
 ";
 

@@ -1,0 +1,51 @@
+//! The variable that keeps the way back to the last release open.
+//!
+//! It is no flag and no key of the file, because that release would refuse those.
+
+use model::Level;
+use model::level::{COMPATIBLE_WITH, LAST_RELEASE};
+
+use crate::failure::Failure;
+
+const THIS_RELEASE: &str = env!("CARGO_PKG_VERSION");
+
+/// The level that this process announces.
+pub(crate) fn level() -> Result<Level, Failure> {
+    let value = std::env::var_os(COMPATIBLE_WITH);
+    value.map_or(Ok(Level::CURRENT), |it| level_of(&it.to_string_lossy()))
+}
+
+/// Unlike other variables, an empty one is refused: a gap in a template must not close the way
+/// back for good.
+fn level_of(release: &str) -> Result<Level, Failure> {
+    match release {
+        LAST_RELEASE => Ok(Level::OF_LAST_RELEASE),
+        // An operator sets it before the next upgrade, and keeps it on the way back from there.
+        THIS_RELEASE => Ok(Level::CURRENT),
+        _ => Err(Failure::usage(format!(
+            "{COMPATIBLE_WITH} is {release:?}: set it to {LAST_RELEASE} to keep the way back to \
+             that release, or unset it to upgrade for good"
+        ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_last_release_and_this_one_are_known() {
+        assert_eq!(level_of(LAST_RELEASE).unwrap(), Level::OF_LAST_RELEASE);
+        assert_eq!(level_of(THIS_RELEASE).unwrap(), Level::CURRENT);
+        for wrong in ["", "0.3.0", "0.4", "v0.4.0", "0.4.0\n", "99.0.0", "true"] {
+            let Failure { exit, message, .. } = level_of(wrong).unwrap_err();
+            assert_eq!((exit, message.lines().count()), (2, 1), "{message}");
+        }
+    }
+
+    #[test]
+    fn the_help_names_the_last_release() {
+        let setting = format!("{COMPATIBLE_WITH}={LAST_RELEASE}");
+        assert!(crate::config::AFTER_HELP.contains(&setting));
+    }
+}
