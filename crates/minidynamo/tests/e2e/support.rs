@@ -41,7 +41,9 @@ pub(crate) use http::{Http, admin_address, http_get, metrics_of};
 pub(crate) use kv::{Failure, Kv, Tables};
 pub(crate) use node::Direct;
 pub(crate) use process::{BINARY, Process, dev};
-pub(crate) use residue::{OnDisk, assert_nothing_left, assert_settled, node_id_in, shards_on};
+pub(crate) use residue::{
+    OnDisk, assert_nothing_left, assert_settled, node_id_in, shards_on, table_files_in,
+};
 pub(crate) use sample::Sample;
 pub(crate) use scale::Scale;
 pub(crate) use stream::stream_records;

@@ -11,9 +11,12 @@
 //! `upgrade/dev-1df121f6.tar.xz` has the same, and a backup and a history of that table.
 //! `upgrade/dev-0331e01e.tar.xz` also has the table that [`grown`] describes.
 //! `upgrade/dev-3e297d6a.tar.xz` also has compressed files in its stores, and the folder `keys`.
+//! `upgrade/dev-a4e571df.tar.xz` has the same tables in format 4, but no keys and no `sync`.
 
 mod grown;
 mod orders;
+mod rolling;
+mod traffic;
 
 use std::path::Path;
 use std::process::Command;
@@ -21,16 +24,12 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use dynamodb::signature::Signer;
 use hyper::HeaderMap;
-use serde_json::json;
+use model::level::{COMPATIBLE_WITH, LAST_RELEASE};
+use serde_json::{Value, json};
 
 use self::grown::Grown;
 use self::orders::Orders;
-use crate::replacing::{TABLE, all_work, load};
-use crate::splits::split;
-use crate::support::{
-    BINARY, Cli, Cluster, ClusterOptions, Directory, Http, Process, Sample, create_until_there,
-    eventually, node_id_in,
-};
+use crate::support::{Cli, ClusterOptions, Directory, Http, Process, Sample, eventually};
 
 const WITHIN: Duration = Duration::from_secs(60);
 const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/upgrade/data.tar.gz");
@@ -107,10 +106,12 @@ async fn splits_vectors_a_trigger_and_a_sync_of_the_version_before_go_on() {
 async fn compressed_files_keys_and_policies_of_the_version_before_go_on() {
     let directory = Directory::of_this_test();
     let sample = Sample::of("3e297d6a", &directory);
+    sample.assert_table_files();
     let grown = Grown::of(&sample).await;
     let mut dev = open_and_write(&sample, grown.dev(&directory)).await;
     grown.check(&dev, &directory).await;
     assert_restores(&sample, &dev).await;
+    assert_verified(&dev).await;
 
     dev.kill();
     let keys = directory.path().join("keys/keys.toml");
@@ -149,6 +150,99 @@ async fn compressed_files_keys_and_policies_of_the_version_before_go_on() {
         let answer = http.call(operation, request, &lines).await.to_string();
         assert!(answer.contains(expected), "{id} {operation}: {answer}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_of_the_last_release_keeps_its_format_until_the_variable_is_removed() {
+    let directory = Directory::of_this_test();
+    let sample = Sample::of("a4e571df", &directory);
+    sample.assert_table_files();
+    let grown = Grown::of(&sample).await;
+    let dev = grown
+        .dev(&directory)
+        .with_variable(COMPATIBLE_WITH, LAST_RELEASE);
+    let mut dev = open_and_write(&sample, dev).await;
+    assert_verified(&dev).await;
+    assert_restores(&sample, &dev).await;
+    assert_state(&dev, "reversible").await;
+    assert_eq!(format_in(&sample.data.join("node-1")), 4);
+
+    dev.kill();
+    dev.remove_variable(COMPATIBLE_WITH);
+    dev.start().await;
+    grown.assert_stored(&dev).await;
+    assert_verified(&dev).await;
+    assert_state(&dev, "finished").await;
+    dev.kill();
+    assert_refused(&mut dev, "has format 5").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn processes_start_with_the_variable_until_all_have_run_without_it() {
+    let mut cluster = ClusterOptions::new(2, 1).prepare().await;
+    for process in cluster.nodes.iter_mut().chain(&mut cluster.routers) {
+        process.set_variable(COMPATIBLE_WITH, LAST_RELEASE);
+    }
+    cluster.start_all().await;
+    assert_state(&cluster.routers[0], "reversible").await;
+    for (place, state) in ["unfinished", "unfinished", "finished"].iter().enumerate() {
+        // Those that still have the variable restart after the one that has lost it.
+        let all = cluster.nodes.iter_mut().chain(&mut cluster.routers);
+        let mut rest: Vec<_> = all.skip(place).collect();
+        rest[0].remove_variable(COMPATIBLE_WITH);
+        for process in rest {
+            process.terminate().await;
+            process.start().await;
+        }
+        assert_state(&cluster.routers[0], state).await;
+    }
+    let (node, router) = (cluster.add_node(&[]), cluster.add_router(&[]));
+    for process in [&mut cluster.nodes[node], &mut cluster.routers[router]] {
+        assert_refused(process, "upgrade is finished").await;
+    }
+    assert_state(&cluster.routers[0], "finished").await;
+}
+
+fn format_in(data_dir: &Path) -> Value {
+    let identity = std::fs::read(data_dir.join("identity.json")).unwrap();
+    serde_json::from_slice::<Value>(&identity).unwrap()["format"].take()
+}
+
+/// Checks the state of the upgrade in `status`.
+async fn assert_state(router: &Process, state: &str) {
+    let cli = Cli::new(router.address());
+    let status: Value = cli.ok(&["--output=json", "status"]).await.parse().unwrap();
+    assert_eq!(status["upgrade"], state, "{status}");
+}
+
+/// Starts a process with the variable, which must end with these words.
+async fn assert_refused(process: &mut Process, words: &str) {
+    process.set_variable(COMPATIBLE_WITH, LAST_RELEASE);
+    process.spawn();
+    assert_eq!(process.wait_end(WITHIN).await.code(), Some(1));
+    let stderr = process.stderr();
+    assert!(stderr.lines().last().unwrap().contains(words), "{stderr}");
+}
+
+/// Checks the files and the replicas of a sample's tables.
+async fn assert_verified(dev: &Process) {
+    let cli = Cli::new(dev.address());
+    for table in ["people", "accounts", "orders", "grown"] {
+        // A replica may still be catching up.
+        eventually("the table is verified", WITHIN, || async {
+            let output = cli.run(&["describe-table", table, "--verify"]).await;
+            (output.code == 0)
+                .then_some(())
+                .ok_or(format!("{output:?}"))
+        })
+        .await;
+    }
+    // A repair must not be the reason for that success.
+    let stderr = dev.stderr();
+    assert!(
+        !stderr.contains("ERROR") && !stderr.contains("damage"),
+        "{stderr}"
+    );
 }
 
 /// Restores a sample's backup, and the latest time of its history.
@@ -227,105 +321,4 @@ async fn write_the_data_directory() {
     std::fs::remove_file(data.join("node-1/reserve")).unwrap();
     tar(&["--create", "--sparse", "--gzip", "--file"], data);
     std::fs::remove_dir_all(data).unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the last release, which scripts/upgrade builds"]
-async fn a_cluster_is_upgraded_process_by_process_under_load() {
-    let old = std::env::var("MINIDYNAMO_LAST_RELEASE").unwrap();
-    for routers_first in [false, true] {
-        let mut cluster = ClusterOptions::new(4, 2).prepare().await;
-        for process in cluster.nodes.iter_mut().chain(&mut cluster.routers) {
-            process.set_binary(&old);
-        }
-        cluster.start_all().await;
-        create_until_there(&[cluster.tables(0)], TABLE, 8, WITHIN).await;
-        let orders = Orders::at(cluster.routers[0].address());
-        orders.create().await;
-        orders.add(0).await;
-        let mut workload = load(&cluster, 8, 200);
-        for step in 0..6 {
-            workload.reach(workload.confirmed() + 2000, WITHIN).await;
-            let place = if routers_first { (step + 4) % 6 } else { step };
-            let process = cluster
-                .nodes
-                .iter_mut()
-                .chain(&mut cluster.routers)
-                .nth(place)
-                .unwrap();
-            process.terminate().await;
-            process.set_binary(BINARY);
-            process.start().await;
-            all_work(&cluster, "").await;
-            cluster.assert_verified(TABLE).await;
-            let orders = Orders::at(cluster.routers[0].address());
-            orders.add(step + 1).await;
-            orders.assert_counts(step + 2, step + 2, step + 2).await;
-            assert!(orders.other_records(step + 2).await.is_empty());
-            let cli = cluster.cli();
-            cli.ok(&["create-table", "mixed", "4"]).await;
-            cli.ok(&["transact-put", "mixed", "a", "1", TABLE, "b", "2"])
-                .await;
-            cli.ok(&["delete-table", "mixed"]).await;
-            // Replicas of both versions take part in the split.
-            split_one(&cluster, step + 1).await;
-            if place == 1 {
-                // Snapshots and changes of the members go from each version to the other.
-                let drained = node_id_in(&cluster.data_dir(0)).to_string();
-                cli.ok(&["drain-node", &drained]).await;
-                all_work(&cluster, &drained).await;
-            }
-        }
-        split_old_tables(&cluster, 7).await;
-        workload.reach(workload.confirmed() + 2000, WITHIN).await;
-        let confirmed = workload.confirmed();
-        let history = workload.stop().await;
-        eprintln!(
-            "{confirmed} writes were confirmed, and these were not: {:?}",
-            history.unconfirmed()
-        );
-        history.assert_kept(&cluster.kv(0)).await;
-        assert!(
-            !cluster
-                .cli()
-                .ok(&["status"])
-                .await
-                .contains("older version")
-        );
-    }
-}
-
-/// Splits a shard of the table under load.
-async fn split_one(cluster: &Cluster, shard: usize) {
-    let before = all_work(cluster, "").await.shards.len();
-    split(&cluster.cli(), &[TABLE, &shard.to_string()]).await;
-    eventually("the children are listed", WITHIN, || async {
-        let now = all_work(cluster, "").await.shards.len();
-        (now == before + 1).then_some(()).ok_or(now)
-    })
-    .await;
-}
-
-/// Splits the tables that the last release has created. `added` is the number of orders.
-async fn split_old_tables(cluster: &Cluster, added: usize) {
-    let (cli, orders) = (cluster.cli(), Orders::at(cluster.routers[0].address()));
-    split_one(cluster, 0).await;
-    // A shard with a single order has no hash that halves it.
-    for (shard, at) in [
-        ("0", "2aaaaaaaaaaaaaaa"),
-        ("1", "8000000000000000"),
-        ("2", "d555555555555555"),
-    ] {
-        split(&cli, &["orders", shard, "--at", at]).await;
-    }
-    let all = added + 12;
-    for number in added..all {
-        orders.add(number).await;
-    }
-    orders.assert_counts(all, all, all).await;
-    assert!(orders.other_records(all).await.is_empty());
-    orders.assert_expires().await;
-    for table in [TABLE, "orders"] {
-        cluster.assert_verified(table).await;
-    }
 }

@@ -74,6 +74,11 @@ impl Process {
         self.environment.push((name.to_owned(), value.to_owned()));
     }
 
+    /// Removes an environment variable from the next start on.
+    pub(crate) fn remove_variable(&mut self, name: &str) {
+        self.environment.retain(|(set, _)| set != name);
+    }
+
     pub(crate) fn name(&self) -> &str {
         &self.name
     }

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -96,6 +96,12 @@ pub(crate) fn node_id_in(data_dir: &Path) -> NodeId {
     let identity = fs::read(data_dir.join("identity.json")).unwrap();
     let identity: serde_json::Value = serde_json::from_slice(&identity).unwrap();
     identity["node"].as_str().unwrap().parse().unwrap()
+}
+
+/// The table files of a data directory's store.
+pub(crate) fn table_files_in(data_dir: &Path) -> BTreeSet<PathBuf> {
+    let files = fs::read_dir(data_dir.join("store/keyspaces/1/tables")).unwrap();
+    files.map(|file| file.unwrap().path()).collect()
 }
 
 /// The shards of these tables that are placed on a node.

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use super::{Cli, Directory};
+use super::{Cli, Directory, table_files_in};
 
 /// A data directory with three nodes, and a description of its content.
 pub(crate) struct Sample {
@@ -32,6 +32,13 @@ impl Sample {
         Self {
             data: directory.path().join("data"),
             expected: serde_json::from_slice(&expected).unwrap(),
+        }
+    }
+
+    /// Checks that the release has written table files on each node, and not only journals.
+    pub(crate) fn assert_table_files(&self) {
+        for node in ["node-1", "node-2", "node-3"] {
+            assert!(!table_files_in(&self.data.join(node)).is_empty(), "{node}");
         }
     }
 

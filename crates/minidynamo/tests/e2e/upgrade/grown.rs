@@ -41,12 +41,10 @@ impl Grown {
         dev(directory).with_variable("MINIDYNAMO_FUNCTION", &function)
     }
 
-    /// Checks what is stored. Then checks that the index, the trigger and `sync` follow one more
-    /// split and a new item.
-    pub(super) async fn check(&self, primary: &Process, directory: &Directory) {
+    /// Checks the items, the index, the shards and the trigger.
+    pub(super) async fn assert_stored(&self, primary: &Process) {
         let (cli, http) = (Cli::new(primary.address()), Http::of(primary));
-        let mut items = self.expected["items"].as_array().unwrap().clone();
-        assert_items(&http, &items).await;
+        assert_items(&http, self.expected["items"].as_array().unwrap()).await;
         assert_nearest(&http, ["40", "41", "39"]).await;
         let described = cli.ok(&["--output=json", "describe-table", "grown"]).await;
         let described: Value = described.parse().unwrap();
@@ -56,7 +54,14 @@ impl Grown {
         for (member, value) in self.expected["triggers"][0].as_object().unwrap() {
             assert_eq!(&listed["EventSourceMappings"][0][member], value, "{member}");
         }
+    }
 
+    /// Checks what is stored. Then checks that the index, the trigger and `sync` follow one more
+    /// split and a new item.
+    pub(super) async fn check(&self, primary: &Process, directory: &Directory) {
+        self.assert_stored(primary).await;
+        let (cli, http) = (Cli::new(primary.address()), Http::of(primary));
+        let mut items = self.expected["items"].as_array().unwrap().clone();
         split(&cli, &["grown", "4097"]).await;
         let (id, vector) = (json!({"N": "90"}), json!([{"N": "40.5"}, {"N": "1"}]));
         let item = json!({"id": id, "round": {"N": "1"}, "v": {"L": vector}});

@@ -9,8 +9,8 @@ use crate::support::{eventually, stream_records};
 
 const WITHIN: Duration = Duration::from_secs(60);
 
-/// The table, as one router serves it.
-pub(super) struct Orders(Client);
+/// The table, as the routers of a client serve it.
+pub(super) struct Orders(pub(super) Client);
 
 impl Orders {
     pub(super) fn at(router: &str) -> Self {
@@ -77,6 +77,10 @@ impl Orders {
 
     /// Writes an order that belongs into both indexes, and expires in the year 2100.
     pub(super) async fn add(&self, number: usize) {
+        eventually("PutItem", WITHIN, || self.try_add(number)).await;
+    }
+
+    pub(super) async fn try_add(&self, number: usize) -> Result<Value, client::Error> {
         let item = json!({
             "customer": { "S": format!("customer {number}") },
             "number": { "N": number.to_string() },
@@ -85,8 +89,21 @@ impl Orders {
             "price": { "N": "1000" },
             "expires": { "N": "4102444800" },
         });
-        self.call("PutItem", json!({ "TableName": "orders", "Item": item }))
-            .await;
+        let request = json!({ "TableName": "orders", "Item": item });
+        self.try_call("PutItem", &request).await
+    }
+
+    /// The number of items on all pages of a scan.
+    pub(super) async fn count(&self, mut scan: Value) -> usize {
+        let mut count = 0;
+        loop {
+            let mut page = self.call("Scan", scan.clone()).await;
+            count += page["Items"].as_array().unwrap().len();
+            match page["LastEvaluatedKey"].take() {
+                Value::Null => return count,
+                key => scan["ExclusiveStartKey"] = key,
+            }
+        }
     }
 
     /// Waits until the table and its indexes have these numbers of items.
@@ -104,8 +121,8 @@ impl Orders {
         ];
         for (request, count) in sources {
             eventually(&format!("{request} has {count} items"), WITHIN, || async {
-                let page = self.call("Scan", request.clone()).await;
-                (page["Count"] == count).then_some(()).ok_or(page)
+                let found = self.count(request.clone()).await;
+                (found == count).then_some(()).ok_or(found)
             })
             .await;
         }
