@@ -7,6 +7,7 @@
 //! | `basics` | the effect of each record, and which records are refused |
 //! | `crashes` | power cuts at every change of the disk, at random, and during recovery |
 //! | `damage` | flipped bits, missing files, newer formats |
+//! | `stale` | lost and misdirected writes, lost ends of files and lost files, at random |
 //! | `failures` | failed writes and syncs, a full disk |
 //! | `noticed` | deliberate faults (mutants) that these tests must detect |
 //! | `space` | reuse of segments, and the disk space that an idle group may use |
@@ -22,3 +23,4 @@ mod model;
 mod noticed;
 mod reading;
 mod space;
+mod stale;

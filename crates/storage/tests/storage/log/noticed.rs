@@ -1,9 +1,9 @@
 //! Deliberate faults (mutants) of the log that these tests must detect. Runs with the feature
 //! `mutants`.
 
-use mutants::{Mutant, is_noticed};
+use mutants::{Mutant, assert_noticed, is_noticed};
 
-use super::{crashes, damage, failures};
+use super::{crashes, damage, failures, stale};
 
 #[test]
 fn each_of_these_tests_fails_with_its_mutant() {
@@ -24,8 +24,28 @@ fn each_of_these_tests_fails_with_its_mutant() {
             Mutant("SegmentNamedBeforeSync"),
             crashes::a_power_cut_while_starting_leaves_either_end,
         ),
+        (
+            Mutant("ForeignRecordsSalvaged"),
+            stale::a_batch_with_records_of_another_write_is_not_salvaged,
+        ),
+        (
+            Mutant("LogChangedBeforeCheck"),
+            stale::a_damaged_newest_header_hides_no_missing_file,
+        ),
     ];
     for &(mutant, test) in cases {
         assert!(is_noticed(mutant, test), "{mutant}");
+    }
+}
+
+#[test]
+fn random_lost_writes_show_each_of_these_mutants() {
+    for name in [
+        "NoRoomForMark",
+        "TornSegmentContinued",
+        "SuccessorNotNoted",
+        "CutSegmentTakenForTorn",
+    ] {
+        assert_noticed(Mutant(name), || stale::run(100), "silently wrong");
     }
 }
