@@ -21,6 +21,7 @@ mod faults;
 #[cfg(feature = "mutants")]
 mod mutants;
 mod network;
+mod reads;
 mod runs;
 
 pub use runs::seeds;
@@ -28,7 +29,8 @@ pub use runs::seeds;
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft::{
-    Config, Effects, Fetch, Index, Learner, Member, Membership, ReadToken, ReplicaId, Role, Term,
+    Config, Effects, Fetch, Index, Learner, Member, Membership, Promises, ReadToken, ReplicaId,
+    Role, Term,
 };
 
 use crate::common::{Node, Store, config, group, id};
@@ -100,6 +102,11 @@ pub struct Cluster {
     transfers: Vec<Transfer>,
     /// The replica whose disk rarely syncs.
     slow: Option<ReplicaId>,
+    /// The time of all nodes. Each step takes a millisecond.
+    now: u64,
+    promises: Promises,
+    /// Whether a leader gets vouched reads in each step. That makes a run three times as slow.
+    vouches: bool,
     next_command: u64,
     next_read: u64,
     /// The id of the next new replica. `None` if the members stay the same.
@@ -128,6 +135,9 @@ impl Cluster {
             fetches: Vec::new(),
             transfers: Vec::new(),
             slow: None,
+            now: 0,
+            vouches: false,
+            promises: Promises::default(),
             next_command: 0,
             next_read: 0,
             next_replica: None,
@@ -159,8 +169,13 @@ impl Cluster {
             return Ok(());
         };
         let before = Before::of(node);
+        self.now += 1;
+        node.replica.set_time(self.now);
         act(node);
-        let effects = node.drain();
+        if self.vouches && node.replica.role() == Role::Leader {
+            self.invariants.vouch(&mut self.nodes, id)?;
+        }
+        let effects = self.nodes.get_mut(&id).unwrap().drain();
         self.after(id, before, effects)
     }
 
@@ -316,7 +331,8 @@ impl Cluster {
             if !is_last {
                 return Ok(());
             }
-            let config = small(config(to.0, Membership::default()), &mut self.chance);
+            let mut config = small(config(to.0, Membership::default()), &mut self.chance);
+            config.promises = self.promises;
             let node = Node::from_snapshot(config, snapshot.clone());
             self.nodes.insert(to, node);
             accepted = true;

@@ -96,12 +96,35 @@ impl Invariants {
         Ok(())
     }
 
+    fn last_committed(&self) -> Index {
+        Index(
+            self.committed
+                .last_key_value()
+                .map_or(0, |(&index, _)| index),
+        )
+    }
+
     pub fn read_asked(&mut self, read: ReadToken) {
-        let committed = self
-            .committed
-            .last_key_value()
-            .map_or(0, |(&index, _)| index);
-        self.reads.asked(read, Index(committed));
+        self.reads.asked(read, self.last_committed());
+    }
+
+    /// Lets all replicas pass reads on to this one. Call it before the effects are taken, because a
+    /// worker also serves such reads between a commit and the effects that hand it out.
+    pub fn vouch(
+        &mut self,
+        nodes: &mut BTreeMap<ReplicaId, Node>,
+        id: ReplicaId,
+    ) -> Result<(), String> {
+        let committed = self.last_committed();
+        for node in nodes.values().filter(|node| node.up) {
+            self.reads.passed_on(node.replica.vouch(), committed);
+        }
+        self.reads
+            .present_vouchers(&mut nodes.get_mut(&id).unwrap().replica)
+    }
+
+    pub fn reads_vouched(&self) -> usize {
+        self.reads.vouched
     }
 
     pub fn reads_served(&self) -> usize {

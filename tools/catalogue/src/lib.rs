@@ -251,6 +251,24 @@ catalogue! {
         needs: "a leader that is cut off together with one follower",
         caught_by: Test("raft"),
     }
+    OldEchoVouches "old-echo-vouches" {
+        mistake: "Followers that echoed the latest round count towards a voucher's quorum, though that round began before the read.",
+        violates: "linearizability",
+        needs: "five voters or a joint configuration, and a leader that is cut off",
+        caught_by: Test("raft"),
+    }
+    ExpiredPromiseVouches "expired-promise-vouches" {
+        mistake: "Followers that once promised a lease count towards a voucher's quorum.",
+        violates: "linearizability",
+        needs: "leases, and a leader that is cut off for longer than its lease",
+        caught_by: Test("raft"),
+    }
+    VouchedAtHanded "vouched-at-handed" {
+        mistake: "A vouched read waits only for the entries that were handed out, not for all committed ones.",
+        violates: "linearizability",
+        needs: "a forwarded read right after a new leader's first commit",
+        caught_by: Test("raft"),
+    }
     CopyVouches "copy-vouches" {
         mistake: "A leader takes the voucher of a process on a copy of a data directory.",
         violates: "linearizability",

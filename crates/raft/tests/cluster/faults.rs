@@ -13,14 +13,14 @@ impl Cluster {
         (0..steps).try_for_each(|_| self.disturb_once())
     }
 
-    fn any(&mut self) -> ReplicaId {
+    pub(super) fn any(&mut self) -> ReplicaId {
         let at = self.chance.below(self.nodes.len() as u64);
         let mut ids = self.nodes.keys().copied();
         ids.nth(at as usize).unwrap_or_default()
     }
 
     /// Usually a leader, otherwise any replica.
-    fn preferably_leader(&mut self) -> ReplicaId {
+    pub(super) fn preferably_leader(&mut self) -> ReplicaId {
         let leaders = self.leaders();
         if leaders.is_empty() || self.chance.one_in(10) {
             return self.any();
@@ -145,7 +145,7 @@ impl Cluster {
         self.nodes.keys().copied().filter(|&id| id != one).collect()
     }
 
-    fn deliver_one(&mut self) -> Result<(), String> {
+    pub(super) fn deliver_one(&mut self) -> Result<(), String> {
         match self.network.next(&mut self.chance) {
             Some(message) if !self.network.is_cut(&message) => self.deliver(message),
             _ => Ok(()),

@@ -6,8 +6,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use mutants::Mutant;
 
-use super::Fault;
 use super::runs::{run, run_changing};
+use super::{Fault, reads};
 
 /// The maximum number of seeds until a mutant must be detected. Groups of 3 and 5 alternate.
 const SEEDS: u64 = 300;
@@ -49,6 +49,11 @@ fn other_members(seed: u64) -> Option<String> {
     run_changing(seed, STEPS).err()
 }
 
+fn stale_read(seed: u64) -> Option<String> {
+    let reason = reads::run(seed).err();
+    reason.filter(|reason| reason.contains("Linearizable reads"))
+}
+
 macro_rules! caught {
     ($run:ident: $($test:ident: $mutant:ident,)*) => {$(
         #[test]
@@ -76,6 +81,16 @@ caught! { same_members:
     a_read_without_a_round: ReadWithoutRound,
     a_read_before_the_own_term: ReadBeforeOwnTerm,
     an_echo_of_any_round: ReadEchoOfAnyRound,
+}
+
+caught! { stale_read:
+    a_voucher_of_any_term: VoucherOfAnyTerm,
+    a_voucher_before_the_own_term: VoucherBeforeOwnTerm,
+    a_voucher_of_a_learner: LearnerVouches,
+    a_voucher_without_a_quorum: AnyVoterVouches,
+    an_old_echo_in_a_voucher_s_quorum: OldEchoVouches,
+    an_expired_promise_in_a_voucher_s_quorum: ExpiredPromiseVouches,
+    a_vouched_read_at_the_handed_index: VouchedAtHanded,
 }
 
 caught! { same_members_later:
