@@ -127,6 +127,12 @@ impl Sample {
             harness.step(&op).unwrap();
             if matches!(op, Op::Write | Op::Sync) {
                 earlier.push(harness.model.clone());
+            }
+            // What a crash took from the page cache was never on the disk, and can't come back.
+            if matches!(
+                op,
+                Op::Sync | Op::Restart | Op::Crash(_) | Op::BrokenStart(..)
+            ) {
                 versions.extend(files(&harness.disk));
             }
         }
