@@ -48,10 +48,10 @@ impl Level {
     pub const HOLES: Self = Self(12);
     /// Tables can have replicas in regions, which routers guard.
     pub const REGIONS: Self = Self(13);
-    /// The process can't go back to 0.4.0. A withdrawn replica abstains from comparisons of hashes.
-    pub const CONTENT_CHECKS: Self = Self(14);
+    /// The process can't go back to 0.4.0.
+    pub const FORMAT_5: Self = Self(14);
     /// The level of this version.
-    pub const CURRENT: Self = Self::CONTENT_CHECKS;
+    pub const CURRENT: Self = Self::FORMAT_5;
     /// The level of [`LAST_RELEASE`].
     pub const OF_LAST_RELEASE: Self = Self::REGIONS;
 

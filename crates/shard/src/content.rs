@@ -66,7 +66,7 @@ pub struct ContentComparison {
 }
 
 impl ContentComparison {
-    /// What a replica reports in place of its hash.
+    /// What a replica reports in place of its hash. It counts for the receiver's latest checkpoint.
     pub const ABSTENTION: ContentHash = ContentHash(u128::MAX);
 
     /// Creates a comparison of the replicas on these nodes. `own` is this replica's node.
@@ -86,7 +86,11 @@ impl ContentComparison {
     ///
     /// A second report of a replica for the same index replaces the first. Reports from non-voters
     /// are ignored.
-    pub fn report(&mut self, node: NodeId, index: u64, hash: ContentHash) -> Verdict {
+    pub fn report(&mut self, node: NodeId, mut index: u64, hash: ContentHash) -> Verdict {
+        if hash == Self::ABSTENTION {
+            let own = self.reports.iter().rfind(|it| it.1.contains_key(&self.own));
+            index = own.map_or(index, |it| *it.0);
+        }
         let (decided_at, _) = self.standing;
         if self.voters.contains(&node) && index >= decided_at {
             self.reports.entry(index).or_default().insert(node, hash);

@@ -763,18 +763,18 @@ pub struct StoredRequest {
     /// Level 12: for how long the answer may wait for a check of the shard's files.
     #[prost(uint32, tag = "3")]
     pub check_millis: u32,
+    /// Wrong content does not count as damage.
+    #[prost(bool, tag = "4")]
+    pub accepts_wrong: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoredResponse {
     /// The size of the shard's items. Absent if the node has no readable state of the shard.
     #[prost(uint64, optional, tag = "1")]
     pub bytes: ::core::option::Option<u64>,
-    /// Level 12: names the damaged file, if the shard has a hole.
+    /// Level 12: names the damaged file, if the shard has a hole. Or says that its content is wrong.
     #[prost(string, tag = "2")]
     pub damage: ::prost::alloc::string::String,
-    /// The replica is withdrawn, because its content is wrong.
-    #[prost(bool, tag = "3")]
-    pub withdrawn: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SplitRequest {

@@ -1138,7 +1138,7 @@ pub struct RecoverShardRequest {
     /// The id of the node with the replica, 16 hexadecimal digits.
     #[prost(string, tag = "3")]
     pub from_node: ::prost::alloc::string::String,
-    /// Also recover from a replica that is withdrawn. Any of its items may be missing or outdated.
+    /// Also recover from a replica with wrong content. Any of its items may be missing or wrong.
     #[prost(bool, tag = "4")]
     pub accept_wrong_content: bool,
 }

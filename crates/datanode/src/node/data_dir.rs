@@ -27,7 +27,7 @@ use super::epoch::Held;
 use crate::device::{DataDirError, Lock, Storage};
 
 /// The directory format that this version writes. It says that the node may have announced
-/// [`Level::CONTENT_CHECKS`]. Leaders rely on that level from then on, so it must never fall.
+/// [`Level::FORMAT_5`]. Leaders rely on that level from then on, so it must never fall.
 const FORMAT: u32 = 5;
 /// The format of a node that announces [`Level::OF_LAST_RELEASE`].
 const FORMAT_OF_LAST_RELEASE: u32 = 4;

@@ -106,10 +106,11 @@ impl Service {
             )
         });
         let (meta, mismatch) = found.await.unwrap_or_default();
+        let wrong = (mismatch.is_some() && !request.accepts_wrong)
+            .then(|| "it has wrong content (see --accept-wrong-content)".to_owned());
         StoredResponse {
             bytes: meta.map(|(_, meta)| meta.bytes),
-            damage: self.hole_in(shard).unwrap_or_default(),
-            withdrawn: mismatch.is_some_and(|it| it.is_withdrawn),
+            damage: self.hole_in(shard).or(wrong).unwrap_or_default(),
         }
     }
 }

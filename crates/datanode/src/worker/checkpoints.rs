@@ -7,7 +7,7 @@
 //!
 //! A withdrawn replica answers each hash with an abstention, and never stops for a difference.
 
-use model::{Command, Level, NodeId, ShardId};
+use model::{Command, NodeId, ShardId};
 use storage::meta::ContentHash;
 
 use super::group::{Group, Proposal, Running};
@@ -71,10 +71,9 @@ impl Worker {
             return;
         };
         if group.abstains() {
-            // An older node would take it for a hash that differs, and refuse requests.
-            let is_understood = self.levels.0.get(&from) >= Some(&Level::CONTENT_CHECKS);
-            if is_understood && hash != ContentComparison::ABSTENTION.0 {
-                let hash = ContentComparison::ABSTENTION.0;
+            if hash != ContentComparison::ABSTENTION.0 {
+                // Release 0.4.0 takes it for a hash. At index 0 it has no other to compare it with.
+                let (index, hash) = (0, ContentComparison::ABSTENTION.0);
                 let frame = turn.outputs.send.entry(from).or_default();
                 frame.push((shard, PeerMessage::Content { index, hash }));
             }

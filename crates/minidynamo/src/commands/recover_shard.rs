@@ -18,7 +18,7 @@ pub struct Args {
     /// Id or address of the node that has the replica, from list-nodes
     #[arg(long, value_name = "NODE")]
     pub from: String,
-    /// Also recover from a replica that is withdrawn. Any of its items may be missing or outdated
+    /// Also recover from a replica with wrong content. Any of its items may be missing or wrong
     #[arg(long)]
     pub accept_wrong_content: bool,
     /// Don't ask for confirmation. The command only asks on a terminal

@@ -162,10 +162,7 @@ fn build(
         apply_rest(&mut machine, log, source)?;
         let (generation, mut meta) = (machine.generation(), machine.meta().clone());
         // The operator has accepted this content. With the old hash, no node would take a snapshot.
-        if record_of(&**store, source)?
-            .mismatch
-            .is_some_and(|it| it.is_withdrawn)
-        {
+        if record_of(&**store, source)?.mismatch.is_some() {
             let mut verifier = Verifier::against(&*store.view(), shard, generation, meta.clone())?;
             verifier.step(usize::MAX)?;
             let found = verifier.finish();

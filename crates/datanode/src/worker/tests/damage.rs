@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use api::Reason;
-use model::{Level, NodeId};
+use model::NodeId;
 
 use super::harness::{Harness, LOG_BYTES, SHARD, get, put};
 use super::members::{add, change};
@@ -186,10 +186,6 @@ fn withdrawn_replicas_neither_stop_for_their_hashes_nor_outvote_the_others() {
         let others = harness.others(leader);
         for (node, hash) in NODES.into_iter().zip(1..) {
             harness.report_content(leader, node, 1, hash);
-            harness.input(
-                node,
-                Input::Levels(NODES.map(|it| (it, Level::CURRENT)).into()),
-            );
         }
         assert!(harness.status(leader).no_quorum);
         for node in &others[..count] {

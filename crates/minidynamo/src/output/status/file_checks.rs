@@ -45,6 +45,12 @@ pub(super) fn findings(nodes: &[NodeStatus]) -> String {
 }
 
 fn wrong_replicas(address: &str, checks: &FileChecks) -> String {
+    if checks.wrong_replicas.is_empty() && checks.wrong_found > 0 {
+        let replicas = units::count(checks.wrong_found, "replica");
+        return format!(
+            "{replicas} on {address} had wrong content, and none has now: see that node's log\n"
+        );
+    }
     let wrong = checks.wrong_replicas.iter();
     let wrong = wrong.map(|it| ((&it.table, &it.detail, it.withdrawn), it.shard));
     by_reason(wrong, |(table, detail, withdrawn), shards| {

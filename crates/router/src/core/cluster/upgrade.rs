@@ -22,8 +22,8 @@ pub(super) fn examine(own: Level, processes: &[(&str, Level)]) -> (&'static str,
     }
     let state = if newest <= Level::OF_LAST_RELEASE {
         notices.push(format!(
-            "The cluster can go back to {LAST_RELEASE}. To finish the upgrade, restart each \
-             process without {COMPATIBLE_WITH}."
+            "The cluster can go back to {LAST_RELEASE}. To finish the upgrade, run this \
+             version everywhere, and restart each process without {COMPATIBLE_WITH}."
         ));
         "reversible"
     } else if own < newest || !older.is_empty() {

@@ -91,11 +91,13 @@ impl DataNodes {
         &self,
         node: NodeId,
         shard: ShardId,
+        accepts_wrong: bool,
     ) -> Result<StoredResponse, String> {
         let request = StoredRequest {
             table: shard.table.0,
             shard: shard.number,
             check_millis: CHECK_TIME.as_millis() as u32,
+            accepts_wrong,
         };
         let ask = async |mut client: rpc::Client| client.stored(request).await;
         let answer = self

@@ -173,7 +173,7 @@ async fn check_recovery(
     for number in numbers.into_iter().rev() {
         let stored = admin
             .data_nodes
-            .stored(seed, ShardId { number, ..id })
+            .stored(seed, ShardId { number, ..id }, accepts_wrong)
             .await;
         let stored =
             stored.map_err(|reason| refused(format!("data node {seed}: {reason}; try again")))?;
@@ -182,11 +182,6 @@ async fn check_recovery(
             return Err(refused(format!(
                 "data node {seed} can't copy the shard, because {}; choose another node, or restore a backup",
                 stored.damage
-            )));
-        }
-        if stored.withdrawn && !accepts_wrong {
-            return Err(refused(format!(
-                "the replica on data node {seed} has wrong content; choose another node, restore a backup, or add --accept-wrong-content"
             )));
         }
         match stored.bytes {
