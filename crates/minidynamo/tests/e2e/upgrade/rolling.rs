@@ -53,13 +53,19 @@ async fn a_cluster_is_upgraded_process_by_process_under_load() {
         (Version::Compatible, ROUTERS_FIRST),
         (Version::New, NODES_FIRST),
     ];
-    for phases in [
-        &up_back_and_up[..],
-        &[(Version::New, NODES_FIRST)],
-        &[(Version::New, ROUTERS_FIRST)],
-    ] {
-        Box::pin(go_through(phases)).await;
-    }
+    Box::pin(go_through(&up_back_and_up)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the last release, which scripts/upgrade builds"]
+async fn a_cluster_is_upgraded_for_good_nodes_first() {
+    Box::pin(go_through(&[(Version::New, NODES_FIRST)])).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the last release, which scripts/upgrade builds"]
+async fn a_cluster_is_upgraded_for_good_routers_first() {
+    Box::pin(go_through(&[(Version::New, ROUTERS_FIRST)])).await;
 }
 
 async fn go_through(phases: &[(Version, [usize; 6])]) {
