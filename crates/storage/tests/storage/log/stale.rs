@@ -294,6 +294,7 @@ fn after_lost_and_misdirected_writes_the_log_is_right_or_refuses() {
     run(std::env::var("LOG_SEEDS").map_or(12, |count| count.parse().unwrap()));
 }
 
+#[allow(clippy::print_stdout)]
 pub(crate) fn run(seeds: u64) {
     let mut outcomes = BTreeMap::new();
     for seed in 0..seeds {
