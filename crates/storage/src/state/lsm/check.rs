@@ -174,7 +174,7 @@ impl Shared {
     fn examine(&self, table: &Arc<Table>, pause: Duration) -> Result<Option<String>, StoreError> {
         let (before, path) = (table.health.lock().clone(), table.path());
         if matches!(before, Health::Damaged(_)) {
-            return Ok((!self.has_recovered(table, pause)).then(|| self.name_of(path)));
+            return Ok((!self.close_holes(table, pause)).then(|| self.name_of(path)));
         }
         let detail = match (
             self.has_checksum(path, (u64::MAX, table.listed.checksum), pause),
@@ -222,12 +222,14 @@ impl Shared {
         drop(checks);
         self.hurry();
         self.save_checks();
+        // The file of an earlier hole gets no rewrite, and its fault may have passed already.
+        self.close_holes(table, pause);
         Ok(Some(self.name_of(path)))
     }
 
     /// Ends the finding of a hole's file if that is right again. The file stays, and reads ask it.
-    /// A table in a run is left to its rewrite.
-    fn has_recovered(&self, table: &Arc<Table>, pause: Duration) -> bool {
+    /// A table in a run is left to its rewrite. Returns whether the finding has ended.
+    fn close_holes(&self, table: &Arc<Table>, pause: Duration) -> bool {
         let mut holes = self.views.version().tree.holes.clone();
         holes.retain(|it| Arc::ptr_eq(&it.table, table));
         let expected = (u64::MAX, table.listed.checksum);

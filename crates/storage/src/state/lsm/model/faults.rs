@@ -117,7 +117,8 @@ impl World {
         // The check syncs the journal, depending on the time.
         self.sync();
         let tree = Arc::clone(&shared.views.version().tree);
-        for finding in shared.check_files(&everything()).unwrap() {
+        let findings = shared.check_files(&everything()).unwrap().into_iter();
+        for finding in findings.filter(|it| it.repaired_at.is_none()) {
             let path = shared.dir.join(finding.file);
             assert!(self.spoilt.contains_key(&path) || tree.tables().any(|it| it.path() == path));
         }
