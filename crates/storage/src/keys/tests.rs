@@ -268,6 +268,8 @@ proptest! {
                 let Key::Item { key, .. } = key else { panic!("{key:?} became an item") };
                 prop_assert_eq!(shorter.partition, key.partition);
             }
+            // It extends the pointer, so that every release drops both together.
+            Ok(Key::Generation(shard)) => prop_assert_eq!(key, Key::Check(shard)),
             Ok(other) => panic!("{key:?} was cut into {other:?}"),
         }
     }
@@ -357,6 +359,7 @@ fn the_layout_is_pinned_because_it_is_on_disk() {
     };
     let generation = 5;
     expect(Key::Generation(shard), &[0]);
+    expect(Key::Check(shard), &[0, 1]);
     expect(Key::Meta { shard, generation }, &[1, 0, 0, 0, 5, 0]);
     expect(
         Key::Requests {
