@@ -38,7 +38,7 @@ PROGRAMS = {
     "chromium": ["chromium"],
 }
 # These need all processors.
-ALONE = "minidynamo/e2e (pods|snapshot|three_machines)::"
+ALONE = "minidynamo/e2e (pods|snapshot|three_machines)::|zookeeper/zookeeper distance::"
 
 
 def groups_of(test: str) -> list[str]:
