@@ -17,6 +17,7 @@ async fn lose_item(cluster: &Cluster, router: &Client, nodes: usize) -> Batch {
     for key in ["kept", "lost"] {
         router.put("people", key, "value").await.unwrap();
     }
+    cluster.until_created(shard).await;
     cluster.until_applied().await;
     let view = cluster.nodes[0].store.view();
     let generation = current_generation(&*view, shard).unwrap().unwrap();

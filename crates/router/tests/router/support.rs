@@ -11,9 +11,9 @@ use api::{Error, Reason};
 use tokio::time::Instant;
 use tonic::Status;
 
-/// Waits until a condition is true.
+/// Waits until a condition is true. Some follow several pauses of the controller, of seconds each.
 pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(10);
+    let deadline = Instant::now() + Duration::from_secs(40);
     while !holds().await {
         assert!(Instant::now() < deadline, "never happened: {what}");
         tokio::time::sleep(Duration::from_millis(5)).await;

@@ -158,6 +158,15 @@ impl Cluster {
         join_all(answers).await
     }
 
+    /// Waits until each running node has a replica of the shard. A majority suffices for a new table.
+    pub async fn until_created(&self, shard: ShardId) {
+        eventually("all replicas exist", async || {
+            let mut nodes = self.describe_nodes(Some(shard.table)).await.into_iter();
+            nodes.all(|node| node.replicas.iter().any(|it| it.shard == shard.number))
+        })
+        .await;
+    }
+
     /// Waits until every running replica has applied what any replica of its shard has applied now.
     /// From then on, it does not matter which one answers an eventual read.
     pub async fn until_applied(&self) {
