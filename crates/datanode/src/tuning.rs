@@ -30,12 +30,14 @@ pub struct Tuning {
     /// How this node confirms consistent reads as a leader, and whether it makes lease promises as
     /// a follower.
     pub read_mode: ReadMode,
-    /// Approximate limit for all logs of the node together, in bytes. Beyond it, logs are
-    /// compacted.
+    /// The groups of the node share this many bytes of log in equal parts. Beyond its part, a group
+    /// keeps only what a member lacks.
     pub log_budget_bytes: u64,
-    /// Limit for the log of one group, in bytes. Beyond it, the log is compacted, even if a
-    /// follower then needs a snapshot.
+    /// Limit for such a part, in bytes.
     pub group_log_bytes: u64,
+    /// Disk space for the log that members lack, in bytes. Beyond it, they need snapshots.
+    /// `u64::MAX` stands for a part of the disk.
+    pub catch_up_bytes: u64,
     /// The node accepts no entries while more bytes than this wait to be applied or to become
     /// durable in the log.
     pub max_backlog_bytes: usize,
@@ -70,7 +72,8 @@ pub struct Tuning {
     pub expiry_delay_millis: u64,
     /// The shortest pause between two searches of a shard for expired items, in milliseconds.
     pub expiry_pause_millis: u64,
-    /// How much repeated searches read on average, for all shards of the node together.
+    /// How much repeated searches read on average while few items expire, for all shards of the node
+    /// together.
     pub expiry_bytes_per_second: u32,
     /// One step of the copy for a split writes at most this many bytes.
     pub split_step_bytes: usize,
@@ -94,6 +97,7 @@ impl Default for Tuning {
             read_mode: ReadMode::Quorum,
             log_budget_bytes: 512 * MIB,
             group_log_bytes: 64 * MIB,
+            catch_up_bytes: u64::MAX,
             max_backlog_bytes: 128 * MIB as usize,
             behind_after_silence_millis: 3_000,
             behind_after_lag_millis: 1_000,

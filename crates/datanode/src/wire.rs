@@ -151,10 +151,12 @@ fn encode_body(body: Body) -> Wire {
             committed,
             read_sequence,
             latest,
+            first_needed,
         } => Wire::Heartbeat(internal::Heartbeat {
             committed: committed.0,
             read_sequence,
             latest: latest.0,
+            first_needed: first_needed.0,
         }),
         Body::HeartbeatAck {
             read_sequence,
@@ -173,9 +175,11 @@ fn encode_body(body: Body) -> Wire {
         Body::Quiesce {
             last_index,
             last_term,
+            first_needed,
         } => Wire::Quiesce(internal::Quiesce {
             last_index: last_index.0,
             last_term: last_term.0,
+            first_needed: first_needed.0,
         }),
         Body::Wake => Wire::Wake(internal::Wake {}),
         Body::Removed { members } => {
@@ -278,6 +282,7 @@ fn decode_body(body: Wire) -> Result<Body, MalformedMessage> {
             committed: Index(heartbeat.committed),
             read_sequence: heartbeat.read_sequence,
             latest: Index(heartbeat.latest),
+            first_needed: Index(heartbeat.first_needed),
         },
         Wire::HeartbeatAck(ack) => Body::HeartbeatAck {
             read_sequence: ack.read_sequence,
@@ -294,6 +299,7 @@ fn decode_body(body: Wire) -> Result<Body, MalformedMessage> {
         Wire::Quiesce(rest) => Body::Quiesce {
             last_index: Index(rest.last_index),
             last_term: Term(rest.last_term),
+            first_needed: Index(rest.first_needed),
         },
         Wire::Wake(_) => Body::Wake,
         Wire::Removed(removed) => {
@@ -371,6 +377,7 @@ mod tests {
                 committed: Index(6),
                 read_sequence: 5,
                 latest: Index(8),
+                first_needed: Index(3),
             },
             Body::HeartbeatAck {
                 read_sequence: 5,
@@ -382,6 +389,7 @@ mod tests {
             Body::Quiesce {
                 last_index: Index(7),
                 last_term: Term(1),
+                first_needed: Index(4),
             },
             Body::Wake,
             Body::Removed {

@@ -34,8 +34,10 @@ mod flush;
 mod freshness;
 mod group;
 mod input;
+mod lagging;
 mod leadership;
 mod levels;
+mod log_budget;
 mod log_size;
 mod members;
 mod output;
@@ -49,6 +51,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 mod throttle;
+mod transfers;
 mod witness;
 
 use model::{NodeId, ShardId};
@@ -56,6 +59,8 @@ use model::{NodeId, ShardId};
 pub(crate) use self::group::no_leader;
 use self::group::{Group, Installing, Running};
 pub use self::input::{Applied, Callback, Held, Input, MemberChange, Room};
+pub use self::log_budget::{Claim, KeptFor};
+pub(crate) use self::log_budget::{LogBudget, MOST_DEFAULT_BYTES};
 pub use self::output::{ApplyJob, CheckResult, DataAge, LogWrite, Outputs, SendSnapshot};
 pub(crate) use self::requests::{cancelled, not_hosted, stopped, withdrawn};
 use self::state::Turn;
@@ -135,6 +140,8 @@ impl Worker {
                 self.disks.store_moved();
                 self.store_durable(points, turn);
             }
+            Input::LogRefused { shard, kept_for } => self.compact(shard, Some(kept_for), turn),
+            Input::SnapshotBegun { shard, to } => self.snapshot_begun(shard, to, turn),
             Input::SnapshotSent {
                 shard,
                 to,
@@ -252,6 +259,7 @@ impl Worker {
         let ticks = self.relied.ticks();
         let mut transfers = preferred_leader::TRANSFERS_PER_TICK;
         let (mut applies, mut witnesses) = (false, Vec::new());
+        let (mut has_outrun, mut fetching) = (false, Vec::new());
         for shard in shards {
             let now = turn.now;
             let mut news = None;
@@ -266,6 +274,10 @@ impl Worker {
                 }
                 group.keep_installing();
                 group.retry_snapshots(ticks);
+                let followers = group.replica.progress();
+                group.follow_transfers(&followers);
+                has_outrun |= group.transfers.has_outrun();
+                fetching.extend(group.follow_lagging(&followers).then_some(shard));
                 group.replica.set_tail_bytes(tail_bytes);
                 group.replica.tick();
                 group.regular_checkpoint(now.monotonic_millis, tuning.checkpoint_interval_millis);
@@ -292,6 +304,8 @@ impl Worker {
             turn.outputs.ages.extend(news.map(|age| (shard, age)));
             self.quiesce_if_idle(shard);
         }
+        self.share_fetches(&fetching);
+        self.report_outrun(has_outrun, turn);
         self.tick_witnesses(witnesses, turn);
         self.look_at_disks(applies, turn);
         self.hand_over_unsound(turn);
@@ -393,7 +407,7 @@ impl Worker {
             group.count_backlog(&mut self.disks, &self.tuning);
         }
         if mutant!(CompactionBeyondDurable) {
-            self.compact(shard, turn);
+            self.compact(shard, None, turn);
         }
         for &(index, hash) in &applied.checkpoints {
             self.own_checkpoint(shard, index, hash, turn);

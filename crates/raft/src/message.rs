@@ -92,6 +92,8 @@ pub enum Body {
         read_sequence: u64,
         /// The leader's commit index, without that limit. It tells a follower how far it is behind.
         latest: Index,
+        /// See [`Replica::first_needed`](crate::Replica::first_needed).
+        first_needed: Index,
     },
     /// Answers [`Body::Heartbeat`]. Also sent to a leader of an earlier term, to tell it the
     /// current term; `read_sequence` is then 0.
@@ -116,6 +118,8 @@ pub enum Body {
         last_index: Index,
         /// Term of that entry.
         last_term: Term,
+        /// See [`Replica::first_needed`](crate::Replica::first_needed).
+        first_needed: Index,
     },
     /// Answers [`Body::Quiesce`] if the follower is not up to date. A quiesced follower also sends
     /// it when another member asks for its vote.

@@ -74,6 +74,8 @@ pub struct Replica {
     incoming: Option<Incoming>,
     /// The highest commit index that a leader has reported. The log may end before it.
     latest: Index,
+    /// See [`Replica::first_needed`].
+    first_needed: Index,
     /// See [`Replica::set_fitness`].
     fitness: Fitness,
     /// Whether it is quiesced, see `quiesce`.
@@ -95,6 +97,7 @@ struct Limits {
     inflight_appends: usize,
     uncommitted_bytes: usize,
     tail_bytes: usize,
+    fetch_bytes: usize,
 }
 
 /// The role of a replica, with the state that belongs to it.
@@ -270,8 +273,10 @@ impl Replica {
                 committed,
                 read_sequence,
                 latest,
+                first_needed,
             } => {
                 self.follow(from)?;
+                self.first_needed = first_needed;
                 self.on_heartbeat(from, committed, read_sequence, latest);
             }
             Body::HeartbeatAck {
@@ -288,8 +293,10 @@ impl Replica {
             Body::Quiesce {
                 last_index,
                 last_term,
+                first_needed,
             } => {
                 self.follow(from)?;
+                self.first_needed = first_needed;
                 self.on_rest(from, last_index, last_term);
             }
         }
@@ -310,6 +317,12 @@ impl Replica {
     /// log.
     pub fn set_tail_bytes(&mut self, bytes: usize) {
         self.limits.tail_bytes = bytes;
+    }
+
+    /// Limits the [fetched](Fetch) entries that are under way to each follower. Three times as many
+    /// bytes may wait until it has applied them.
+    pub fn set_fetch_bytes(&mut self, bytes: usize) {
+        self.limits.fetch_bytes = bytes.max(1);
     }
 
     /// One tick has passed. Has no effect on a quiesced replica.

@@ -211,6 +211,7 @@ fn bound() -> Node {
             committed: Index(0),
             read_sequence: 7,
             latest: Index(0),
+            first_needed: Index(1),
         },
     ));
     assert_eq!(sent_to(&sent, 1), [promised(7, PROMISE)]);

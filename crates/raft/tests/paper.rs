@@ -48,6 +48,7 @@ pub fn heartbeat(committed: u64) -> Body {
         committed: Index(committed),
         read_sequence: 0,
         latest: Index(committed),
+        first_needed: Index(1),
     }
 }
 

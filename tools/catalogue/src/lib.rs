@@ -453,6 +453,30 @@ catalogue! {
         needs: "nodes of different versions",
         caught_by: Test("datanode"),
     }
+    OnlyLeaderKeepsLog "only-leader-keeps-log" {
+        mistake: "A follower purges entries that another member lacks.",
+        violates: "a node that returns gets only what it has missed",
+        needs: "a new leader while a member is away",
+        caught_by: Test("datanode"),
+    }
+    LogBudgetIgnored "log-budget-ignored" {
+        mistake: "Groups keep their logs for a member whatever space that takes.",
+        violates: "memory and disk are bounded",
+        needs: "a long absence, or a disk that fills",
+        caught_by: Test("datanode"),
+    }
+    PinEndsWithTransfer "pin-ends-with-transfer" {
+        mistake: "The leader purges its log while a voter catches up after its snapshot.",
+        violates: "a member needs one snapshot",
+        needs: "writes during and after a transfer",
+        caught_by: Test("datanode"),
+    }
+    FetchesUnlimited "fetches-unlimited" {
+        mistake: "A follower gets old entries as fast as the leader reads them.",
+        violates: "a node that returns gets only what it has missed",
+        needs: "a follower that applies slowly",
+        caught_by: Test("datanode"),
+    }
     LearnerOutrun "learner-outrun" {
         mistake: "Writers are never slowed down for a new replica.",
         violates: "every shard gets all its replicas",

@@ -262,6 +262,10 @@ pub struct Heartbeat {
     /// The committed index without that limit.
     #[prost(uint64, tag = "3")]
     pub latest: u64,
+    /// The first entry that a member may still need. The receiver keeps its log from there. 0 if the
+    /// leader does not say.
+    #[prost(uint64, tag = "4")]
+    pub first_needed: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HeartbeatAck {
@@ -292,6 +296,9 @@ pub struct Quiesce {
     pub last_index: u64,
     #[prost(uint64, tag = "2")]
     pub last_term: u64,
+    /// As in a Heartbeat.
+    #[prost(uint64, tag = "3")]
+    pub first_needed: u64,
 }
 /// Wakes a quiesced group, because the receiver of a Quiesce misses entries.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -111,9 +111,12 @@ impl Opened {
         };
         let (log_reader, lock) = (self.log.reader(), self.data_dir.lock());
         let (runtime, metrics) = common.start_stages(self.log)?;
-        let replicas = Replicas::new(common.hands(runtime.clone(), log_reader), self.found);
+        let replicas = Replicas::new(
+            common.hands(runtime.clone(), log_reader.clone()),
+            self.found,
+        );
         let replicas = SharedReplicas::new(replicas.into());
-        let watcher = common.watcher(self.limits);
+        let watcher = common.watcher(self.limits, log_reader);
         let service = Arc::new(common.service(admission.clone(), &watcher, &metrics));
         *metrics.board.lost_copies.lock() = self.leftovers.lost_copies;
         let offer = local.offer(node, common.advertised.clone(), service.clone());
@@ -226,8 +229,9 @@ impl Common {
         }
     }
 
-    fn watcher(&self, limits: Limits) -> Watcher {
+    fn watcher(&self, limits: Limits, log: LogReader) -> Watcher {
         Watcher {
+            log,
             storage: self.options.storage.clone(),
             store: self.store.clone(),
             dir: self.dir.clone(),

@@ -3,6 +3,7 @@
 //! | free space | the node |
 //! |---|---|
 //! | less than [`Limits::replicas`] | takes no replicas from other nodes |
+//! | less than twice [`Limits::growth`] | keeps no extra log for members that are behind |
 //! | less than [`Limits::streams`] | as a leader, shortens the streams that get new records, because a deletion copies its item there |
 //! | less than [`Limits::growth`] | as a leader, refuses operations that add data with `STORAGE_FULL`; accepts no snapshots. Reads, deletions and operations that end a transaction continue |
 //! | less than [`Limits::entries`] | as a follower, also accepts no entries from any leader. Reads continue |
@@ -27,6 +28,7 @@ use api::internal;
 use environment::Offload;
 use model::ShardId;
 use storage::disk::{Disk, Space};
+use storage::log::LogReader;
 use storage::state::StateStore;
 use tokio::sync::watch;
 
@@ -36,7 +38,7 @@ use crate::options::Options;
 use crate::quarantine::Quarantine;
 use crate::replica_readers::ReplicaReaders;
 use crate::runtime::Workers;
-use crate::worker::{Input, Room};
+use crate::worker::{Input, MOST_DEFAULT_BYTES, Room};
 
 /// Time between two checks. A fast disk writes a few tens of MB in that time.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -51,6 +53,8 @@ const USUAL_MOST: u64 = 10 << 30;
 const SEGMENT_PART: u64 = 32;
 /// The whole log uses at most this fraction of the disk.
 const LOG_PART: u64 = 8;
+/// By default, the log may use this fraction of a large disk for members that are behind.
+const CATCH_UP_PART: u64 = 64;
 /// By default, the change logs use at most this fraction of the disk.
 const CHANGE_LOG_PART: u64 = 4;
 /// While space is short, the state store's journals and their flush take up to this many bytes.
@@ -134,6 +138,11 @@ pub(super) fn prepare(mut options: Options) -> io::Result<(Options, Limits)> {
     log.segment_bytes = log.segment_bytes.min(total / SEGMENT_PART);
     tuning.log_budget_bytes = tuning.log_budget_bytes.min(total / LOG_PART);
     tuning.group_log_bytes = tuning.group_log_bytes.min(total / SEGMENT_PART);
+    if tuning.catch_up_bytes == u64::MAX {
+        tuning.catch_up_bytes = (total / CATCH_UP_PART)
+            .min(MOST_DEFAULT_BYTES)
+            .max(tuning.log_budget_bytes);
+    }
     if tuning.change_log_bytes == u64::MAX {
         tuning.change_log_bytes = total / CHANGE_LOG_PART;
     }
@@ -165,6 +174,7 @@ fn use_reserve(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
 pub(super) struct Watcher {
     pub(super) storage: Arc<dyn Storage>,
     pub(super) store: Arc<dyn StateStore>,
+    pub(super) log: LogReader,
     pub(super) dir: PathBuf,
     pub(super) limits: Limits,
     pub(super) offload: Offload,
@@ -185,9 +195,14 @@ impl Watcher {
         loop {
             let (storage, dir, limits) = (self.storage.clone(), self.dir.clone(), self.limits);
             let store = self.store.clone();
+            let (log, budget) = (self.log.clone(), self.workers.log_budget.clone());
             let looked = self.offload.run(move || {
                 let space = storage.space(&dir)?;
                 store.set_spare_space(space.free.saturating_sub(limits.streams));
+                let segment_bytes = log.segment_bytes();
+                budget
+                    .lock()
+                    .set_disk(segment_bytes, space.free / 2 < limits.growth);
                 let has_room = space.free >= limits.beyond_reserve();
                 let reserved = reserved || has_room && reserve(&*storage.disk(), &dir, limits);
                 io::Result::Ok((space, reserved, store.is_starved()))

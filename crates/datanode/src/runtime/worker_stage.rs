@@ -127,6 +127,13 @@ impl WorkerStage {
         if let Some(points) = outputs.persist_store {
             let _ = self.syncs.send(points);
         }
+        if let Some(claims) = outputs.log_claims {
+            let refused = self.workers.log_budget.lock().refuse(self.number, claims);
+            for (shard, kept_for) in refused {
+                self.workers
+                    .send(shard, Input::LogRefused { shard, kept_for });
+            }
+        }
         for (shard, age) in outputs.ages {
             self.readers.set_age(shard, age);
         }
@@ -136,6 +143,10 @@ impl WorkerStage {
         if let Some(trouble) = outputs.trouble {
             self.readers
                 .set_trouble_of_worker("disks", self.number, trouble);
+        }
+        if let Some(trouble) = outputs.outrun {
+            self.readers
+                .set_trouble_of_worker("snapshots", self.number, trouble);
         }
         for (shard, reason) in outputs.witnesses {
             tracing::error!(%shard, reason, "a replica only votes until it is replaced");

@@ -2,17 +2,19 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use model::{ShardId, TableId};
+use parking_lot::Mutex;
 use shard::{Broken, StateMachine};
 use tokio::sync::oneshot;
 
 use super::combining::Combining;
 use crate::tuning::Tuning;
-use crate::worker::{ApplyJob, Callback, Input, ReplicaStatus, ReplicaSummary};
+use crate::worker::{ApplyJob, Callback, Input, LogBudget, ReplicaStatus, ReplicaSummary};
 
 /// The inboxes of the workers and the queues of their appliers.
 #[derive(Clone)]
 pub struct Workers {
     pub(super) slots: Arc<[WorkerSlot]>,
+    pub(crate) log_budget: Arc<Mutex<LogBudget>>,
 }
 
 #[derive(Default)]
@@ -27,6 +29,7 @@ impl Workers {
         let slots = (0..tuning.workers.max(1)).map(|_| WorkerSlot::default());
         Self {
             slots: slots.collect(),
+            log_budget: Arc::new(Mutex::new(LogBudget::new(tuning))),
         }
     }
 

@@ -91,6 +91,7 @@ impl Sender {
         let SendSnapshot {
             shard, to, node, ..
         } = snapshot;
+        self.workers.send(shard, Input::SnapshotBegun { shard, to });
         let installed = match self.transfer(&snapshot).await {
             Ok(installed) => installed,
             Err(error) => {

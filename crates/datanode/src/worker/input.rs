@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::{Level, NodeId, ShardId, TableId};
 use raft::{Body, Fetch, Fetched, Index, Learner, Membership, Replica, ReplicaId, Term};
 
+use super::log_budget::KeptFor;
 use crate::operation::Request;
 use crate::wire::PeerMessage;
 
@@ -46,6 +47,10 @@ pub enum Input {
     },
     /// The state store has made the groups' states durable, at least up to these applied indexes.
     StoreDurable { points: Vec<(ShardId, Index)> },
+    /// The node has no space for these entries of a group.
+    LogRefused { shard: ShardId, kept_for: KeptFor },
+    /// A snapshot for this follower is about to be read from the store.
+    SnapshotBegun { shard: ShardId, to: ReplicaId },
     /// The transfer of a snapshot to a follower has ended.
     SnapshotSent {
         shard: ShardId,

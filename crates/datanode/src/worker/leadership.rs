@@ -106,7 +106,7 @@ impl Running {
         let may_lead = |member: Member| {
             self.distrust.is_none()
                 && !self.content.differs(NodeId(member.node))
-                && !self.sending.contains_key(&member.id)
+                && self.transfers.sent_at(member.id).is_none()
         };
         self.preferred_leader.tick(
             &mut self.replica,

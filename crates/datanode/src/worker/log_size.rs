@@ -12,13 +12,15 @@ const STRETCH_BYTES: u64 = 64 * 1024;
 #[derive(Debug, Default)]
 pub(super) struct LogSize {
     stretches: VecDeque<Stretch>,
-    bytes: u64,
+    /// The offset at which the log ends. Offsets count purged entries too.
+    end: u64,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct Stretch {
     last: (Index, Term),
-    bytes: u64,
+    /// The offset at which it begins.
+    start: u64,
 }
 
 impl LogSize {
@@ -45,24 +47,22 @@ impl LogSize {
     }
 
     fn append_stretch(&mut self, index: Index, term: Term, bytes: u64) {
-        self.bytes += bytes;
         self.stretches.push_back(Stretch {
             last: (index, term),
-            bytes,
+            start: self.end,
         });
+        self.end += bytes;
     }
 
     /// Counts an appended entry. If it replaces entries in the log, it also replaces their count.
     pub(super) fn append(&mut self, index: Index, term: Term, bytes: u64) {
-        while let Some(stretch) = self.stretches.back().filter(|s| s.last.0 >= index) {
-            self.bytes -= stretch.bytes;
-            self.stretches.pop_back();
+        while let Some(stretch) = self.stretches.pop_back_if(|it| it.last.0 >= index) {
+            self.end = stretch.start;
         }
         match self.stretches.back_mut() {
-            Some(stretch) if stretch.bytes < STRETCH_BYTES => {
+            Some(stretch) if self.end - stretch.start < STRETCH_BYTES => {
                 stretch.last = (index, term);
-                stretch.bytes += bytes;
-                self.bytes += bytes;
+                self.end += bytes;
             }
             _ => self.append_stretch(index, term, bytes),
         }
@@ -70,30 +70,32 @@ impl LogSize {
 
     /// The total size.
     pub(super) fn bytes(&self) -> u64 {
-        self.bytes
+        self.bytes_after(Index(0))
+    }
+
+    /// The size that remains after a purge of all that is [purgeable](Self::purgeable).
+    pub(super) fn bytes_after(&self, limit: Index) -> u64 {
+        let first = self.stretches.get(self.count_up_to(limit));
+        first.map_or(0, |it| self.end - it.start)
     }
 
     /// The last position at or before `limit` up to which entries can be purged, and the number of
     /// bytes that this frees.
     pub(super) fn purgeable(&self, limit: Index) -> Option<((Index, Term), u64)> {
-        let stretches = self
+        let stretch = self
             .stretches
-            .iter()
-            .take_while(|stretch| stretch.last.0 <= limit);
-        stretches.fold(None, |sum, stretch| {
-            Some((
-                stretch.last,
-                sum.map_or(0, |(_, bytes)| bytes) + stretch.bytes,
-            ))
-        })
+            .get(self.count_up_to(limit).checked_sub(1)?)?;
+        Some((stretch.last, self.bytes() - self.bytes_after(limit)))
     }
 
     /// Removes purged entries from the count.
     pub(super) fn purged(&mut self, index: Index) {
-        while let Some(stretch) = self.stretches.front().filter(|s| s.last.0 <= index) {
-            self.bytes -= stretch.bytes;
-            self.stretches.pop_front();
-        }
+        self.stretches.drain(..self.count_up_to(index));
+        self.stretches.shrink_to(2 * self.stretches.len());
+    }
+
+    fn count_up_to(&self, index: Index) -> usize {
+        self.stretches.partition_point(|it| it.last.0 <= index)
     }
 
     /// Resets the count, because the log starts again.

@@ -8,6 +8,7 @@ use storage::log::Record;
 use storage::meta::{CheckRecord, Mismatch};
 
 use super::input::Callback;
+use super::log_budget::Claim;
 use crate::operation::{Reply, Request};
 use crate::wire::PeerMessage;
 use shard::{Broken, StateMachine};
@@ -33,6 +34,8 @@ pub struct Outputs {
     pub snapshots: Vec<SendSnapshot>,
     /// If set, the state store must be made durable. These indexes are then durable.
     pub persist_store: Option<Vec<(ShardId, Index)>>,
+    /// All that the groups keep for other members. [`super::Input::LogRefused`] ends such claims.
+    pub log_claims: Option<Vec<Claim>>,
     /// Groups that have stopped, with the reason for the operator.
     pub stopped: Vec<(ShardId, String)>,
     /// Replicas that only vote from now on, with the reason.
@@ -44,6 +47,8 @@ pub struct Outputs {
     pub ages_hold_until: Option<u64>,
     /// A change in how far the disks are behind, for operators. Empty if they keep up again.
     pub trouble: Option<String>,
+    /// The same for members whose snapshots are outrun by writes.
+    pub outrun: Option<String>,
     /// A disk makes no progress, so the node can't continue. Reported once.
     pub hung: Option<String>,
 }

@@ -120,7 +120,7 @@ impl Running {
         } else {
             tuning.quiesce_ticks
         };
-        let done = !self.changed && self.distrust.is_none() && self.sending.is_empty();
+        let done = !self.changed && self.distrust.is_none() && !self.transfers.are_running();
         done && !self.quarantined && !self.is_withdrawn && self.replica.idle_ticks() >= Some(enough)
     }
 

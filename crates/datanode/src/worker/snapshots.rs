@@ -19,7 +19,7 @@ impl Worker {
     ) {
         let ticks = self.relied.ticks();
         self.with_running(shard, turn, |group| {
-            group.unpin(to);
+            group.transfers.end(to, installed.is_some());
             let Some(index) = installed else {
                 return group.snapshot_failed(to, ticks);
             };

@@ -28,6 +28,10 @@ pub struct Worker {
     pub(super) awake: BTreeSet<ShardId>,
     /// Further groups that may have applied more than the state store has made durable.
     pub(super) unpersisted: BTreeSet<ShardId>,
+    /// The groups that keep more than their part of the log, quiesced or not.
+    pub(super) long_logs: BTreeSet<ShardId>,
+    /// Whether operators were last told that writes outrun a snapshot.
+    pub(super) has_outrun: bool,
     /// For how many ticks the node has been unfit to lead.
     pub(super) unfit_ticks: u64,
     pub(super) last_ticket: u64,
@@ -79,6 +83,8 @@ impl Worker {
             groups: BTreeMap::new(),
             awake: BTreeSet::new(),
             unpersisted: BTreeSet::new(),
+            long_logs: BTreeSet::new(),
+            has_outrun: false,
             unfit_ticks: 0,
             last_ticket: 0,
             unsynced: VecDeque::new(),

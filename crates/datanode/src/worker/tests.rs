@@ -4,6 +4,7 @@ mod cancelled;
 mod damage;
 mod disks;
 mod harness;
+mod lagging;
 mod leases;
 mod members;
 #[cfg(feature = "mutants")]

@@ -102,9 +102,8 @@ impl Running {
         let followers = self.replica.progress().into_iter();
         let voters = followers.filter(|it| it.active && it.id != learner);
         let (burdened, others): (Vec<_>, Vec<_>) = voters.partition(|it| {
-            let applied = || self.log_size.purgeable(it.applied).map_or(0, |it| it.1);
             it.fitness == Fitness::Following
-                && self.log_size.bytes() - applied() > PIN_FACTOR / 2 * tuning.group_log_bytes
+                && self.log_size.bytes_after(it.applied) > PIN_FACTOR / 2 * tuning.group_log_bytes
         });
         !burdened.is_empty() && 2 * (others.len() + 1) <= self.replica.membership().voters.len()
     }

@@ -67,6 +67,7 @@ settings! {
         zone,
         min_free_space,
         change_log_space,
+        catch_up_space,
         cache_memory,
         workers,
         backlog_memory,
@@ -87,6 +88,7 @@ impl Settings {
             zone: None,
             min_free_space: None,
             change_log_space: None,
+            catch_up_space: None,
             cache_memory: None,
             workers: None,
             backlog_memory: Some(Size(Tuning::default().max_backlog_bytes as u64)),
@@ -103,6 +105,9 @@ impl Settings {
         tuning.vector_code_bytes = machine.vector_code_bytes(self.cache_memory);
         if let Some(Size(bytes)) = self.change_log_space {
             tuning.change_log_bytes = bytes;
+        }
+        if let Some(Size(bytes)) = self.catch_up_space {
+            tuning.catch_up_bytes = bytes;
         }
         if let Some(size) = self.backlog_memory {
             if size.0 < LEAST_BACKLOG_MEMORY.0 {
@@ -126,11 +131,13 @@ mod tests {
         let raft = timing::Raft::defaults();
         let mut settings = Settings {
             change_log_space: Some(Size(1 << 30)),
+            catch_up_space: Some(Size(2 << 30)),
             backlog_memory: Some(Size(32 << 20)),
             ..Settings::defaults()
         };
         let tuning = settings.tuning(&raft).unwrap();
         assert_eq!(tuning.change_log_bytes, 1 << 30);
+        assert_eq!(tuning.catch_up_bytes, 2 << 30);
         assert_eq!(tuning.max_backlog_bytes, 32 << 20);
         settings.backlog_memory = Some(Size(1 << 20));
         assert_eq!(settings.tuning(&raft).unwrap_err().exit, 2);

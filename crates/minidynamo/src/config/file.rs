@@ -141,6 +141,7 @@ mod tests {
                 zone: Some(String::new()),
                 min_free_space: Some(Size(1)),
                 change_log_space: Some(Size(1)),
+                catch_up_space: Some(Size(1)),
                 cache_memory: Some(Size(1)),
                 workers: Some(1),
                 slow_requests: Some(std::time::Duration::from_secs(1)),
@@ -163,6 +164,7 @@ mod tests {
                 zone: Some(String::new()),
                 min_free_space: Some(Size(1)),
                 change_log_space: Some(Size(1)),
+                catch_up_space: Some(Size(1)),
                 cache_memory: Some(Size(1)),
                 workers: Some(1),
                 ..datanode::Settings::defaults()

@@ -61,6 +61,12 @@ macro_rules! settings {
         #[arg(value_name = "SIZE", env = "MINIDYNAMO_CHANGE_LOG_SPACE")]
         change_log_space: crate::size::Size
     }};
+    (@shared catch_up_space $state:tt) => { settings! { @add $state
+        /// Disk space for the writes that another node has missed. Beyond it, that node gets whole
+        /// shards again. More space lengthens starts [default: 1/64 of the disk, from 512MiB to 4GiB]
+        #[arg(value_name = "SIZE", env = "MINIDYNAMO_CATCH_UP_SPACE")]
+        catch_up_space: crate::size::Size
+    }};
     (@shared cache_memory $state:tt) => { settings! { @add $state
         /// Memory for cached items, blocks, write buffers and vector codes [default: 40MiB, and an eighth of the
         /// machine's memory above 1GiB]

@@ -1,4 +1,4 @@
-//! A follower that was down for so long that it needs a snapshot.
+//! A node that was down for long catches up from the log, or else by a snapshot.
 
 use std::fs;
 use std::path::Path;
@@ -36,10 +36,55 @@ fn bytes_below(directory: &Path) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_node_gets_only_what_it_missed_though_the_others_restart_before_and_during_that() {
+    let mut cluster = ClusterOptions::new(3, 1).start().await;
+    let shard = cluster.tables(0).create("large", 1, 3).await.unwrap().all()[0];
+    cluster.assert_replicas_equal("large").await;
+    cluster.nodes[0].kill();
+    let (kv, limit) = (cluster.kv(0), Duration::from_mins(2));
+    // More than the 64 MiB that a group keeps anyway.
+    for key in 0..400 {
+        let put = || kv.put("large", key.to_string(), vec![7; VALUE_BYTES]);
+        eventually("a put", limit, put).await;
+    }
+    let until_items = async |cluster: &Cluster, node, items| {
+        eventually("it has the items", limit, || async {
+            let it = replica(cluster, node, shard).await?;
+            (it.items >= items && it.leader != 0)
+                .then_some(())
+                .ok_or(format!("{it:?}"))
+        })
+        .await;
+    };
+    for node in [1, 2] {
+        cluster.nodes[node].kill();
+        cluster.nodes[node].start().await;
+        until_items(&cluster, node, 400).await;
+    }
+    cluster.nodes[0].start().await;
+    until_items(&cluster, 0, 1).await;
+    for node in [1, 2] {
+        cluster.nodes[node].kill();
+        cluster.nodes[node].start().await;
+    }
+    until_items(&cluster, 0, 400).await;
+    cluster.assert_replicas_equal("large").await;
+    assert!(
+        !cluster.nodes[0]
+            .stderr()
+            .contains("a snapshot was received")
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_follower_whose_log_is_gone_comes_back_by_snapshot_though_killed_twice_on_the_way() {
     let state_bytes = Scale::from_environment().count(100 << 20, 2 << 30);
     let keys = state_bytes / VALUE_BYTES + 1;
-    let mut cluster = ClusterOptions::new(3, 1).start().await;
+    let mut cluster = ClusterOptions::new(0, 1).prepare().await;
+    for _ in 0..3 {
+        cluster.add_node(&["--catch-up-space=1MiB"]);
+    }
+    cluster.start_all().await;
     let table = cluster.tables(0).create("large", 1, 3).await.unwrap();
     let shard = table.all()[0];
     let kv = cluster.kv(0).within(Duration::from_secs(30));

@@ -90,6 +90,7 @@ impl Replica {
                 Body::Quiesce {
                     last_index: index,
                     last_term: term,
+                    first_needed: self.first_needed,
                 },
             );
         }

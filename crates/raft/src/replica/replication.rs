@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use super::following::is_well_formed;
 use super::{Replica, State};
-use crate::log::Log;
+use crate::log::{Log, Point};
 use crate::progress::{Flow, Progress};
 use crate::{
     AppendResult, Body, Broken, Entry, EntryKind, Fetch, Fetched, Fitness, Index, Message, Refusal,
@@ -63,8 +63,22 @@ impl Replica {
             };
             while follower.wants_append(last, self.limits.inflight_appends) {
                 let after = follower.next.previous();
-                if let Some(previous_term) = self.log.term_at(after) {
-                    let entries = self.log.entries_after(after, self.limits.append_bytes);
+                let term = self.log.term_at(after);
+                // The window goes on for the entries in memory, until the follower has caught up.
+                follower.is_catching_up =
+                    term.is_none() || follower.is_catching_up && after < self.log.committed();
+                let mut max_bytes = self.limits.append_bytes;
+                if follower.is_catching_up {
+                    if !follower.may_fetch(self.limits.fetch_bytes) {
+                        break;
+                    }
+                    max_bytes = max_bytes.min(self.limits.fetch_bytes);
+                }
+                if let Some(previous_term) = term {
+                    let entries = self.log.entries_after(after, max_bytes);
+                    if follower.is_catching_up {
+                        follower.add_fetched(&entries);
+                    }
                     send(append(
                         follower,
                         &self.log,
@@ -74,7 +88,7 @@ impl Replica {
                     ));
                 } else if after >= self.log.purged.index {
                     follower.fetching = Some(after);
-                    let (up_to, max_bytes) = (self.log.preceding().index, self.limits.append_bytes);
+                    let up_to = self.log.preceding().index;
                     self.outbox.fetch.push(Fetch {
                         to,
                         after,
@@ -89,8 +103,12 @@ impl Replica {
             let committed = known_committed(&self.log, follower);
             let news = committed > follower.commit_sent && !leader.is_busy;
             if news || read_sequence > follower.read_sent {
-                let latest = self.log.committed();
-                send(heartbeat(follower, committed, read_sequence, latest));
+                send(heartbeat(
+                    follower,
+                    &self.log,
+                    read_sequence,
+                    self.first_needed,
+                ));
             }
         }
     }
@@ -102,7 +120,6 @@ impl Replica {
         };
         let read_sequence = leader.reads.sequence;
         for (&to, follower) in &mut leader.followers {
-            let committed = known_committed(&self.log, follower);
             let mut send = |body| {
                 let message = Message {
                     from: self.id,
@@ -112,12 +129,18 @@ impl Replica {
                 };
                 self.outbox.free.push(message);
             };
-            let latest = self.log.committed();
-            send(heartbeat(follower, committed, read_sequence, latest));
+            send(heartbeat(
+                follower,
+                &self.log,
+                read_sequence,
+                self.first_needed,
+            ));
             if follower.stalled_at_heartbeat(self.time.now) && !mutant!(LostAppendNotResent) {
                 // An empty append after the last entry sent shows whether all of them arrived.
                 let previous_index = follower.next.previous();
-                if let Some(previous_term) = self.log.term_at(previous_index) {
+                let sent = Some(follower.last_sent).filter(|it| it.index == previous_index);
+                let term = self.log.term_at(previous_index).or(sent.map(|it| it.term));
+                if let Some(previous_term) = term {
                     let (entries, committed) = (Vec::new(), self.log.committed());
                     send(Body::Append {
                         previous_index,
@@ -172,7 +195,7 @@ impl Replica {
             } => {
                 if follower.is_current(rejected) {
                     let before = rejected.previous().min(hint_index);
-                    follower.probe_after(agreement(&self.log, before, hint_term));
+                    follower.probe_after(agreement(&self.log, before, hint_term, follower.applied));
                     self.unsent = true;
                 } else {
                     let patience = 2 * self.limits.election_ticks;
@@ -196,6 +219,7 @@ impl Replica {
             follower.applied = applied;
             self.unsent |= follower.fitness == Fitness::Full && fitness != Fitness::Full;
             follower.set_fitness(fitness);
+            self.unsent |= follower.forget_fetched();
         }
     }
 
@@ -267,6 +291,7 @@ impl Replica {
                 if entries.is_empty() || !is_well_formed(previous, &entries, term) {
                     return follower.probe_later();
                 }
+                follower.add_fetched(&entries);
                 let body = append(
                     follower,
                     &self.log,
@@ -330,10 +355,12 @@ fn append(
         entries.clear();
     }
     let previous_index = follower.next.previous();
-    let end = entries.last().map_or(previous_index, |entry| entry.index);
+    let end = entries
+        .last()
+        .map_or((previous_index, previous_term).into(), Point::from);
     let committed = log.committed();
     follower.sent(end);
-    follower.commit_sent = committed.min(end);
+    follower.commit_sent = committed.min(end.index);
     follower.read_sent = read_sequence;
     Body::Append {
         previous_index,
@@ -353,26 +380,34 @@ fn known_committed(log: &Log, follower: &Progress) -> Index {
     log.committed().min(follower.matched)
 }
 
-fn heartbeat(follower: &mut Progress, committed: Index, read_sequence: u64, latest: Index) -> Body {
+fn heartbeat(follower: &mut Progress, log: &Log, read_sequence: u64, first_needed: Index) -> Body {
+    let committed = known_committed(log, follower);
     follower.commit_sent = follower.commit_sent.max(committed);
     follower.read_sent = read_sequence;
     Body::Heartbeat {
         committed,
         read_sequence,
-        latest,
+        latest: log.committed(),
+        first_needed,
     }
 }
 
 /// The index up to which the logs may agree: the leader's last entry up to `before` whose term is
 /// at most the follower's there. For entries no longer in memory, only the terms at both ends are
-/// known. Between them, the follower's hint is used alone.
-fn agreement(log: &Log, before: Index, hint_term: Term) -> Index {
+/// known. Between them, each probe would go back by one entry, and carry all that follow. So the
+/// search goes straight to what the follower has `applied`, if that is known: it is committed.
+fn agreement(log: &Log, before: Index, hint_term: Term, applied: Index) -> Index {
     let (purged, preceding) = (log.purged, log.preceding());
     if purged.term > hint_term {
         return before.min(purged.index.previous());
     }
     if preceding.term > hint_term {
-        return before.min(preceding.index.previous());
+        let certain = if applied > Index(0) {
+            applied.max(purged.index)
+        } else {
+            before
+        };
+        return before.min(preceding.index.previous()).min(certain);
     }
     before.min(
         log.last_of_term(before, hint_term)

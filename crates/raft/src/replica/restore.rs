@@ -60,6 +60,7 @@ impl Replica {
             inflight_appends: config.max_inflight_appends,
             uncommitted_bytes: config.max_uncommitted_bytes,
             tail_bytes: TAIL_BYTES,
+            fetch_bytes: usize::MAX,
         };
         let time = Time {
             now: 0,
@@ -84,6 +85,7 @@ impl Replica {
             lease_reads: 0,
             incoming: None,
             latest: Index(0),
+            first_needed: Index(1),
             fitness: Fitness::default(),
             quiesced: false,
             outbox: Outbox::default(),

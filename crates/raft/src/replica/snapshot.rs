@@ -130,6 +130,18 @@ impl Replica {
         self.trim();
     }
 
+    /// The first entry that a member may still need, as the leader's caller has set it. It lets
+    /// every replica keep these entries, because any of them may lead when that member returns.
+    /// It is 1 until a leader was heard.
+    pub fn first_needed(&self) -> Index {
+        self.first_needed
+    }
+
+    /// On the leader: sets [`Replica::first_needed`] for the next heartbeats.
+    pub fn set_first_needed(&mut self, index: Index) {
+        self.first_needed = index;
+    }
+
     /// Reports that the durable log now begins after `index`. The state store must have applied at
     /// least that durably and be able to create a snapshot of it. `index` should not exceed
     /// [`Replica::persisted_index`], and the purge must not overtake writes in progress.

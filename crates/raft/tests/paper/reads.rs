@@ -29,6 +29,7 @@ fn the_leader_exchanges_heartbeats_with_a_majority_before_responding_to_read_onl
         committed: Index(1),
         read_sequence: 1,
         latest: Index(1),
+        first_needed: Index(1),
     };
     assert_eq!(
         sent_to(&effects.send, 2),

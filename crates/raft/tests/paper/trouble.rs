@@ -203,6 +203,7 @@ fn a_follower_that_knows_of_later_commits_does_not_quiesce() {
                 committed,
                 read_sequence,
                 latest,
+                first_needed: Index(1),
             },
         ));
         let (last_index, last_term) = (Index(1), Term(1));
@@ -213,6 +214,7 @@ fn a_follower_that_knows_of_later_commits_does_not_quiesce() {
             Body::Quiesce {
                 last_index,
                 last_term,
+                first_needed: Index(1),
             },
         ));
         assert_eq!(node.replica.is_quiesced(), quiesces);

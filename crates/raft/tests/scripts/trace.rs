@@ -93,6 +93,7 @@ fn body(body: &Body) -> String {
         Body::Quiesce {
             last_index,
             last_term,
+            ..
         } => format!("Rest, last {last_index}@{last_term}"),
         Body::Wake => "Wake".to_owned(),
         Body::Removed { members } => format!("Removed from {members:?}"),

@@ -78,6 +78,11 @@ impl LogReader {
         }
     }
 
+    /// The size of the segments in use.
+    pub fn segment_bytes(&self) -> u64 {
+        self.index.read().bytes_from(0)
+    }
+
     fn still_valid(&self, plan: &Plan) -> bool {
         let index = self.index.read();
         plan.extents

@@ -25,7 +25,7 @@ use crate::tuning::raft_config;
 use crate::tuning::{ReadMode, Tuning};
 use crate::wire::PeerMessage;
 use crate::wire::replica_id;
-use crate::worker::{ApplyJob, Held, Input, LogWrite, Outputs, ReplicaStatus, Worker};
+use crate::worker::{ApplyJob, Held, Input, LogBudget, LogWrite, Outputs, ReplicaStatus, Worker};
 use environment::{Now, SystemClock};
 use shard::StateMachine;
 
@@ -57,7 +57,7 @@ pub(super) struct Harness {
     snapshots: usize,
     stopped: Vec<NodeId>,
     hung: Vec<NodeId>,
-    trace: String,
+    trace: Option<String>,
     frames: usize,
     messages: usize,
 }
@@ -72,6 +72,9 @@ type Frame = (NodeId, NodeId, Vec<(ShardId, PeerMessage)>);
 struct Node {
     worker: Worker,
     applier: Applier,
+    budget: LogBudget,
+    outrun: String,
+    received_bytes: usize,
     inbox: VecDeque<Input>,
     log: VecDeque<LogWrite>,
     entries: BTreeMap<u64, LogEntry>,
@@ -111,6 +114,7 @@ impl Harness {
         let tuning = Tuning {
             read_mode,
             group_log_bytes: LOG_BYTES,
+            catch_up_bytes: 0,
             max_backlog_bytes: BACKLOG_BYTES,
             ..Tuning::default()
         };
@@ -134,7 +138,7 @@ impl Harness {
             snapshots: 0,
             stopped: Vec::new(),
             hung: Vec::new(),
-            trace: String::new(),
+            trace: Some(String::new()),
             frames: 0,
             messages: 0,
         }
@@ -205,6 +209,10 @@ impl Harness {
                 .get_mut(&to)
                 .filter(|node| reachable && !node.paused);
             if let Some(receiver) = receiver {
+                receiver.received_bytes += messages
+                    .iter()
+                    .map(|it| payload_bytes(&it.1))
+                    .sum::<usize>();
                 receiver.inbox.push_back(if messages.is_empty() {
                     let incarnation = from.0;
                     Input::Heard { from, incarnation }
@@ -221,7 +229,9 @@ impl Harness {
             messages.retain(|(_, message)| !(self.no_transfers && is_timeout_now(message)));
             self.frames += 1;
             self.messages += messages.len();
-            let _ = writeln!(self.trace, "{} {id} -> {to}: {messages:?}", self.millis);
+            if let Some(trace) = &mut self.trace {
+                let _ = writeln!(trace, "{} {id} -> {to}: {messages:?}", self.millis);
+            }
             self.network.push_back((id, to, messages));
         }
         for to in outputs.signs {
@@ -241,6 +251,18 @@ impl Harness {
         if let Some(write) = outputs.log {
             node.write(&write.records);
             node.log.push_back(write);
+        }
+        for snapshot in outputs.snapshots {
+            let (shard, to) = (snapshot.shard, snapshot.to);
+            node.inbox.push_back(Input::SnapshotBegun { shard, to });
+        }
+        if let Some(claims) = outputs.log_claims {
+            for (shard, kept_for) in node.budget.refuse(0, claims) {
+                node.inbox.push_back(Input::LogRefused { shard, kept_for });
+            }
+        }
+        if let Some(outrun) = outputs.outrun {
+            node.outrun = outrun;
         }
         for (shard, fetch) in outputs.fetch {
             let result = Ok(node.fetch(&fetch));
@@ -507,6 +529,32 @@ impl Harness {
         &self.stopped
     }
 
+    pub(super) fn set_catch_up_bytes(&mut self, catch_up_bytes: u64) {
+        let tuning = Tuning {
+            catch_up_bytes,
+            group_log_bytes: LOG_BYTES,
+            ..Tuning::default()
+        };
+        for node in self.nodes.values_mut() {
+            node.budget = LogBudget::new(&tuning);
+        }
+    }
+
+    /// What a node tells operators about members that are outrun.
+    pub(super) fn outrun(&self, node: NodeId) -> &str {
+        &self.nodes[&node].outrun
+    }
+
+    /// The payload of the entries that have reached a node, also of repeated ones.
+    pub(super) fn received_bytes(&self, node: NodeId) -> usize {
+        self.nodes[&node].received_bytes
+    }
+
+    /// Stops recording messages, which is slow for large ones.
+    pub(super) fn end_trace(&mut self) {
+        self.trace = None;
+    }
+
     pub(super) fn snapshots_asked(&self) -> usize {
         self.snapshots
     }
@@ -555,7 +603,7 @@ impl Harness {
     }
 
     pub(super) fn trace(&self) -> Arc<str> {
-        self.trace.as_str().into()
+        self.trace.as_deref().unwrap().into()
     }
 }
 
@@ -594,6 +642,9 @@ impl Node {
         Self {
             worker: Worker::new(id, tuning.clone()),
             applier,
+            budget: LogBudget::new(tuning),
+            outrun: String::new(),
+            received_bytes: 0,
             inbox,
             log: VecDeque::new(),
             entries: BTreeMap::new(),
@@ -656,13 +707,29 @@ impl Node {
             None => return Fetched::Compacted,
         };
         let wanted = self.entries.range(after + 1..=fetch.up_to.0);
+        let mut bytes = 0;
         let entries = wanted
+            .take_while(|(_, entry)| {
+                let fits = bytes < fetch.max_bytes;
+                bytes += entry.payload.len();
+                fits
+            })
             .map(|(_, entry)| raft_entry(entry.clone()).unwrap())
             .collect();
         Fetched::Entries {
             previous_term: Term(previous_term),
             entries,
         }
+    }
+}
+
+fn payload_bytes(message: &PeerMessage) -> usize {
+    match message {
+        PeerMessage::Raft(raft::Message {
+            body: Body::Append { entries, .. },
+            ..
+        }) => entries.iter().map(|it| it.payload.len()).sum(),
+        _ => 0,
     }
 }
 
