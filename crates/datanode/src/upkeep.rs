@@ -43,7 +43,7 @@ use tokio::time::Instant;
 use self::census::Census;
 use self::expiry::Searches;
 use self::feed::Feeder;
-pub(crate) use self::links::{Links, TableMap, Tables};
+pub(crate) use self::links::{Limits as FeedLimits, Links, TableMap, Tables};
 
 /// How often the node looks at the replicas that have changed. It also looks when a table has
 /// changed, so that a new index gets its first writes at once.

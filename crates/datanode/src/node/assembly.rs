@@ -260,6 +260,7 @@ impl Common {
             clocks: parking_lot::Mutex::default(),
             comparing: tokio::sync::Mutex::default(),
             backfilling: tokio::sync::Semaphore::new(Links::BACKFILL_STEPS),
+            limits: crate::upkeep::FeedLimits::default(),
         };
         Service {
             node: self.node,

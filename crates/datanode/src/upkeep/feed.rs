@@ -352,7 +352,10 @@ impl<'a> Feeder<'a> {
             };
             let recovered: Vec<_> = shards.filter(counts).map(|(id, _)| id).collect();
             let now = self.links.clock.now().wall_millis;
-            if let Some((feed, _)) = self.state().filter(|(feed, _)| feed.fault.is_none())
+            // A comparison begins by dropping the round under way, which a slow link would get again.
+            if !self.is_available() {
+                news.mark_changed();
+            } else if let Some((feed, _)) = self.state().filter(|(feed, _)| feed.fault.is_none())
                 && (now.abs_diff(feed.compared_millis) >= interval
                     || recovered != known && !self.was_compared(&recovered).await)
             {

@@ -1,5 +1,8 @@
 //! How the upkeep tasks reach shards, disks and the clocks of other nodes.
 
+mod delivery;
+mod limits;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -7,20 +10,19 @@ use std::time::Duration;
 
 use api::internal::{self, DescribeRequest};
 use environment::{Clock, Offload, Scheduler, join_all};
-use model::{Command, NodeId, Operation, Response, ShardId, Table, TableId, Upkeep};
+use model::{Command, EncodedCommand, NodeId, Operation, ShardId, Table, TableId, Upkeep};
 use parking_lot::Mutex;
 use rpc::{Answer, ConnectionPool, Outcome};
 use shard::ReadError;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
+pub(crate) use self::limits::Limits;
 use crate::replica_readers::ReplicaReaders;
 use crate::tuning::Tuning;
 
-/// The time limit of one request.
+/// The time limit of one small request.
 const ATTEMPT: Duration = Duration::from_secs(2);
-/// The first and the longest pause before a command is sent again.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(500));
 /// Two clocks agree if they differ by less than this, in milliseconds.
 const CLOCKS_AGREE_MILLIS: u64 = 60_000;
 /// For this long, the time that another node has told is not asked for again.
@@ -47,6 +49,7 @@ pub(crate) struct Links {
     pub(crate) comparing: tokio::sync::Mutex<()>,
     /// A permit for each step of a backfill.
     pub(crate) backfilling: tokio::sync::Semaphore,
+    pub(crate) limits: Limits,
 }
 
 impl Links {
@@ -73,62 +76,32 @@ impl Links {
         Some(tables.get(&shard.table)?.shard(shard.number)?.nodes.clone())
     }
 
-    /// Sends a command to a shard until it is applied. Asks `leader` first, and updates it. `None`
-    /// if the shard was split, or is one of an index and not listed.
-    pub(super) async fn send(
-        &self,
-        shard: ShardId,
-        upkeep: Upkeep,
-        leader: &mut Option<NodeId>,
-    ) -> Option<Response> {
-        let is_own = !matches!(upkeep, Upkeep::Index { .. });
-        let operation = Operation::from(Command::from(upkeep));
-        let (mut pause, mut attempts) = (BACKOFF.0, 0);
-        loop {
-            let own = || is_own.then(|| vec![self.node]);
-            let mut nodes = self.place(shard).or_else(own)?;
-            let (turn, known) = (attempts % nodes.len().max(1), leader.take());
-            nodes.rotate_left(turn);
-            nodes.sort_by_key(|&node| (Some(node) != known, self.pool.is_suspect(node, ATTEMPT)));
-            if let Some(answer) = self
-                .attempt(*nodes.first()?, shard, operation.clone())
-                .await
-            {
-                match answer.result {
-                    Err(error) if error.moved_at().is_some() => return None,
-                    Ok(Response::Refused(_)) | Err(_) => {}
-                    Ok(response) => {
-                        *leader = answer.leader;
-                        return Some(response);
-                    }
-                }
-            }
-            sleep(pause).await;
-            pause = (pause * 2).min(BACKOFF.1);
-            attempts += 1;
-        }
-    }
-
-    /// The same for a shard that this node leads.
+    /// Sends a command to a shard that this node leads, until it is applied.
     pub(super) async fn propose(&self, shard: ShardId, upkeep: Upkeep) {
-        self.send(shard, upkeep, &mut Some(self.node)).await;
+        self.send(shard, upkeep, &mut None).await;
     }
 
     /// Sends a command once to this node's replica, which passes it to its leader. It may be lost,
     /// or be refused because a member is too old for it.
     pub(crate) async fn try_propose(&self, shard: ShardId, upkeep: Upkeep) -> Option<Answer> {
-        let operation = Operation::from(Command::from(upkeep));
-        self.attempt(self.node, shard, operation).await
+        self.attempt(self.node, shard, Command::from(upkeep).into(), ATTEMPT)
+            .await
     }
 
-    async fn attempt(&self, node: NodeId, shard: ShardId, operation: Operation) -> Option<Answer> {
+    async fn attempt(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        command: EncodedCommand,
+        limit: Duration,
+    ) -> Option<Answer> {
         let operation = internal::Operation {
             table: shard.table.0,
             shard: shard.number,
-            kind: Some(operation.into()),
+            kind: Some(Operation::Command(command).into()),
             ..internal::Operation::default()
         };
-        let deadline = Instant::now() + ATTEMPT;
+        let deadline = Instant::now() + limit;
         let outcome = self.pool.submit(node, operation, deadline).ok()?;
         match timeout_at(deadline, outcome).await {
             Ok(Outcome::Answer(answer)) => Some(answer),

@@ -1,0 +1,185 @@
+//! Sends a command until its shard has applied it, but not again while a receiver works on it.
+//!
+//! Time can't tell a slow link from a leader that is cut off. So a *probe* follows a slow command for
+//! an index: the same command without writes, which passes the same queues. If the probe gets an answer
+//! and the command gets none, the command is stuck. A probe also finds the leader for a large repeat.
+//!
+//! Commands for the node's own shards need no probe, because their tasks end with the leadership.
+
+use std::time::Duration;
+
+use api::Reason;
+use model::{Command, EncodedCommand, NodeId, Response, ShardId, Upkeep, limits};
+use rpc::Answer;
+use tokio::time::{Instant, sleep};
+
+use super::{ATTEMPT, Links};
+
+/// The longest time for which a node keeps a request. A dead connection ends it much earlier.
+const LONGEST_ATTEMPT: Duration = Duration::from_millis(limits::MAX_DATA_DEADLINE_MILLIS);
+/// The first and the longest pause before a command is sent again.
+const BACKOFF: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(500));
+/// The answers of two commands that are applied together arrive within this time.
+const GRACE: Duration = Duration::from_millis(200);
+/// A command of this size costs little more than a probe.
+const SMALL_BYTES: usize = 1 << 10;
+
+fn is_applied(answer: &Answer) -> bool {
+    !matches!(answer.result, Ok(Response::Refused(_)) | Err(_))
+}
+
+/// Waits for an attempt, until a probe shows that it is stuck. A probe takes its own time limit.
+async fn unless_stuck<F: Future<Output = Option<Answer>>>(
+    attempt: impl Future<Output = Option<Answer>>,
+    probe: impl Fn(Duration) -> F,
+) -> Option<Answer> {
+    let stuck = async {
+        let mut limit = ATTEMPT;
+        loop {
+            sleep(ATTEMPT).await;
+            let begun = Instant::now();
+            let result = Box::pin(probe(limit))
+                .await
+                .map(|it| it.result.map_err(|error| error.reason));
+            // A probe whose time ends in a queue is refused as if there were no leader.
+            let is_busy = begun.elapsed() + GRACE >= limit
+                || matches!(
+                    result,
+                    None | Some(Err(Reason::Overloaded | Reason::OutcomeUnknown))
+                );
+            if !is_busy {
+                return sleep(GRACE).await;
+            }
+            limit = (2 * limit).min(LONGEST_ATTEMPT);
+        }
+    };
+    tokio::select! {
+        biased;
+        answer = attempt => answer,
+        () = stuck => None,
+    }
+}
+
+impl Links {
+    /// Asks `leader` first, and updates it. `None` if the shard was split, or is one of an index and
+    /// not listed.
+    pub(in crate::upkeep) async fn send(
+        &self,
+        shard: ShardId,
+        upkeep: Upkeep,
+        leader: &mut Option<NodeId>,
+    ) -> Option<Response> {
+        let encode = |it| EncodedCommand::from(Command::from(it));
+        let probe = match upkeep {
+            Upkeep::Index { source, .. } => Some(Upkeep::Index {
+                source,
+                writes: Vec::new(),
+                last: 0,
+            }),
+            _ => None,
+        };
+        let (command, mut pause, mut attempts) = (encode(upkeep), BACKOFF.0, 0);
+        loop {
+            let own = || probe.is_none().then(|| vec![self.node]);
+            let mut nodes = self.place(shard).or_else(own)?;
+            let turn = attempts % nodes.len().max(1);
+            let known = leader.take().or(probe.is_none().then_some(self.node));
+            nodes.rotate_left(turn);
+            nodes.sort_by_key(|&node| (Some(node) != known, self.pool.is_suspect(node, ATTEMPT)));
+            let node = *nodes.first()?;
+            let answer = match &probe {
+                Some(probe) => {
+                    let probe = |limit| self.attempt(node, shard, encode(probe.clone()), limit);
+                    Box::pin(self.feed(node, shard, &command, attempts > 0, probe)).await
+                }
+                None => {
+                    self.attempt(node, shard, command.clone(), LONGEST_ATTEMPT)
+                        .await
+                }
+            };
+            match answer {
+                Some(answer) if is_applied(&answer) => {
+                    *leader = answer.leader;
+                    return answer.result.ok();
+                }
+                Some(Answer {
+                    result: Err(error), ..
+                }) if error.moved_at().is_some() => return None,
+                _ => {}
+            }
+            sleep(pause).await;
+            pause = (pause * 2).min(BACKOFF.1);
+            attempts += 1;
+        }
+    }
+
+    /// One attempt of a command for an index, within the node's [limits](super::limits).
+    async fn feed<F: Future<Output = Option<Answer>>>(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        command: &EncodedCommand,
+        is_repeat: bool,
+        probe: impl Fn(Duration) -> F,
+    ) -> Option<Answer> {
+        let bytes = command.bytes().len();
+        let is_costly = is_repeat && bytes > SMALL_BYTES;
+        if is_costly {
+            let answer = unless_stuck(probe(LONGEST_ATTEMPT), &probe).await?;
+            if !is_applied(&answer) {
+                return Some(answer);
+            }
+            self.limits.take_repeat(shard.table, bytes).then_some(())?;
+        }
+        let attempt = self.attempt(node, shard, command.clone(), LONGEST_ATTEMPT);
+        let answer = self
+            .limits
+            .in_window(node, bytes, unless_stuck(attempt, &probe))
+            .await?;
+        if is_costly && is_applied(&answer) {
+            self.limits.repeat_applied(shard.table, bytes);
+        }
+        Some(answer)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use api::Error;
+
+    use super::*;
+
+    fn answer(reason: Option<Reason>) -> Answer {
+        let result = reason.map_or(Ok(Response::Applied { version: 0 }), |it| {
+            Err(Error::new(it, ""))
+        });
+        Answer {
+            leader: None,
+            result,
+            demand: environment::Demand::default(),
+            index: 0,
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_command_is_given_up_only_if_a_probe_overtakes_it_or_finds_no_leader() {
+        for (probed, seconds) in [
+            (None, 30),
+            (Some(answer(Some(Reason::Overloaded))), 30),
+            (Some(answer(Some(Reason::OutcomeUnknown))), 30),
+            (Some(answer(Some(Reason::NoQuorum))), 2),
+            (Some(answer(None)), 2),
+        ] {
+            let begun = Instant::now();
+            let slow = async {
+                sleep(Duration::from_secs(30)).await;
+                Some(answer(None))
+            };
+            let answered = unless_stuck(slow, |_| std::future::ready(probed.clone())).await;
+            assert_eq!(
+                (begun.elapsed().as_secs(), answered.is_some()),
+                (seconds, seconds == 30)
+            );
+        }
+    }
+}
