@@ -151,6 +151,14 @@ groups:
           description: "`minidynamo status` names the index. Start its data nodes or add some, before writes are throttled."
           manual: docs/reference/indexes.md#global-secondary-indexes
 
+      - alert: MinidynamoTtlBehind
+        expr: minidynamo_ttl_overdue_seconds > 3600
+        for: 5m
+        annotations:
+          summary: Expired items pile up
+          description: "If `minidynamo_ttl_deleted_items_total` stands still, check the nodes' clocks. Otherwise watch the free space, or add data nodes."
+          manual: docs/reference/indexes.md#ttl
+
       - alert: MinidynamoBackupsBehind
         expr: max by (table) (minidynamo_backup_lag_seconds) > 300
         for: 5m

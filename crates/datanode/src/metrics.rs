@@ -44,6 +44,10 @@ pub struct Metrics {
     pub disk_use: Option<DiskUse>,
     /// The age of the oldest change that a leader on this node has still to send to an index.
     pub index_lag: Duration,
+    /// The expired items that this node's leaders have deleted, since the node's start.
+    pub expired_items: u64,
+    /// For how long one of them has had too many expired items.
+    pub expiry_overdue: Duration,
     /// The size of the change logs, in bytes.
     pub change_log_bytes: u64,
     /// The memory of the codes of vector indexes, in bytes.
@@ -115,6 +119,8 @@ impl MetricsSource {
         let behind = self.board.most_behind(self.clock.now().wall_millis);
         Metrics {
             index_lag: Duration::from_millis(behind.map_or(0, |(_, lag)| lag)),
+            expired_items: self.board.expired_items.load(Ordering::Relaxed),
+            expiry_overdue: self.board.expiry_overdue(self.clock.now().monotonic_millis),
             change_log_bytes: self.board.change_log_bytes.load(Ordering::Relaxed),
             vector_code_bytes: self.codes.used(),
             wrong_clock: self.board.wrong_clock.load(Ordering::Relaxed),

@@ -68,6 +68,8 @@ struct Shared {
     retired: OnceLock<Retired>,
     keeps_commits: AtomicBool,
     last_lsn: AtomicU64,
+    items: AtomicU64,
+    bytes: AtomicU64,
     configured: Mutex<Option<Configured>>,
     /// The prepared transactions, each with the time from which this node knows it, by its
     /// monotonic clock.
@@ -85,6 +87,8 @@ impl ReadHandle {
                 retired: OnceLock::new(),
                 keeps_commits: AtomicBool::new(false),
                 last_lsn: AtomicU64::new(0),
+                items: AtomicU64::new(0),
+                bytes: AtomicU64::new(0),
                 configured: Mutex::default(),
                 undecided: Mutex::default(),
             }),
@@ -123,6 +127,11 @@ impl ReadHandle {
     /// The LSN of the last change. Cheap.
     pub fn last_lsn(&self) -> Lsn {
         Lsn(self.shared.last_lsn.load(Ordering::Acquire))
+    }
+
+    /// The number of items, and their bytes. Cheap.
+    pub fn size(&self) -> [u64; 2] {
+        [&self.shared.items, &self.shared.bytes].map(|it| it.load(Ordering::Relaxed))
     }
 
     /// The schema and the state of the change log. `None` if the shard was never configured. Cheap.
@@ -305,6 +314,8 @@ impl ReadHandle {
         self.shared
             .last_lsn
             .store(meta.last_lsn.0, Ordering::Release);
+        self.shared.items.store(meta.items, Ordering::Relaxed);
+        self.shared.bytes.store(meta.bytes, Ordering::Relaxed);
         if configured.is_some() {
             *self.shared.configured.lock() = configured.cloned();
         }

@@ -39,6 +39,10 @@ pub(crate) struct Board {
     /// The node's latest session with ZooKeeper.
     pub(crate) session: Mutex<Option<Weak<dyn Coordination>>>,
     pub(crate) damage: Damage,
+    /// The number of expired items that this node's leaders have deleted.
+    pub(crate) expired_items: AtomicU64,
+    /// Since when shards have too many expired items, on the monotonic clock.
+    expiry_overdue: Mutex<BTreeMap<ShardId, u64>>,
     changed: Mutex<Changed>,
     /// Wakes the tasks of a shard.
     news: Mutex<BTreeMap<ShardId, watch::Sender<()>>>,
@@ -180,6 +184,22 @@ impl Board {
         let oldest = self.oldest_millis.lock();
         let ((_, index), millis) = oldest.iter().min_by_key(|(_, millis)| **millis)?;
         Some((*index, wall_millis.saturating_sub(*millis)))
+    }
+
+    /// An earlier time stays, until it is removed by `None`.
+    pub(super) fn set_expiry_overdue(&self, shard: ShardId, since_millis: Option<u64>) {
+        let mut overdue = self.expiry_overdue.lock();
+        if let Some(millis) = since_millis {
+            overdue.entry(shard).or_insert(millis);
+        } else {
+            overdue.remove(&shard);
+        }
+    }
+
+    /// The longest time for which a shard has had too many expired items.
+    pub(crate) fn expiry_overdue(&self, now_millis: u64) -> Duration {
+        let since = self.expiry_overdue.lock().values().min().copied();
+        Duration::from_millis(since.map_or(0, |it| now_millis.saturating_sub(it)))
     }
 
     pub(super) fn throttle(&self, shard: ShardId, now_millis: u64, millis: u64) {

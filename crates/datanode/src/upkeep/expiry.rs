@@ -1,47 +1,264 @@
 //! Searches the shards that this node leads for expired items, and proposes their deletion.
 //!
-//! The shards take turns, a page at a time, and read each in a slice of background work. A shard is
-//! read again only if it has changed or one of its items is due. For a large table that is nearly
-//! always. So a shard rests after a search, in proportion to what it has read.
+//! A shard is read again only if it has changed or one of its items is due. For a large table that is
+//! nearly always. So a shard rests after a search, in proportion to what it has kept, unless [many
+//! items expire](pass). A search has two speeds:
+//!
+//! | speed | pages | deletions |
+//! |---|---|---|
+//! | usual | small, in turn with the node's other shards | one command at a time, unless commits are slow |
+//! | hurried | large, without rests | several commands for each shard |
+
+mod pass;
 
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use environment::Priority;
-use model::Upkeep;
-use shard::ReadHandle;
-use tokio::sync::Mutex;
+use futures::{StreamExt as _, stream};
+use model::{Key, Upkeep};
+use shard::{Expiring, ReadHandle};
+use tokio::sync::{Mutex, Semaphore, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use self::pass::Pass;
 use super::board::wait_for_news;
 use super::links::Links;
 
 /// A page ends with this many expired items, or this many bytes.
 const PAGE: (usize, usize) = (64, 256 << 10);
+/// A hurried page has this many times the bytes, and one expired item for so many of them.
+const HURRIED: (usize, usize) = (4, 1 << 10);
+/// The commands under way for one shard. Their deletions fit into the budget of one entry.
+const SHARD_COMMANDS: usize = 4;
+/// The hurried commands under way for the node.
+const NODE_COMMANDS: usize = 32;
+/// How long a usual and a hurried command may keep those of other shards waiting.
+const TURN: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(5));
+/// The pause while an index throttles the shard's writes.
+const THROTTLE_PAUSE: Duration = Duration::from_millis(100);
 /// If no item of a shard has the attribute, it rests this many times as long. So tables that don't
 /// use their attribute cost next to nothing.
 const IDLE_FACTOR: u32 = 20;
-/// How long a shard may keep the others waiting.
-const PATIENCE: Duration = Duration::from_secs(5);
 
 /// What the searches of a node share.
-#[derive(Default)]
 pub(super) struct Searches {
-    /// Held for one page.
+    /// Held for one usual page.
     reading: Mutex<()>,
     /// Held for the rest that one page has earned.
     resting: Mutex<()>,
+    usual_commands: Semaphore,
+    hurried_commands: Semaphore,
 }
 
-/// The result of a search.
-#[derive(Default)]
-struct Searched {
-    bytes: usize,
-    /// The earliest expiry that it has seen, in seconds since the Unix epoch.
-    earliest: Option<u64>,
-    /// The deletions that a test's hooks delay.
-    delayed: Vec<Upkeep>,
+impl Default for Searches {
+    fn default() -> Self {
+        Self {
+            reading: Mutex::default(),
+            resting: Mutex::default(),
+            usual_commands: Semaphore::new(1),
+            hurried_commands: Semaphore::new(NODE_COMMANDS),
+        }
+    }
+}
+
+/// The searches of one shard.
+struct Search<'a> {
+    shared: &'a Searches,
+    links: &'a Links,
+    reader: &'a ReadHandle,
+    attribute: &'a str,
+    /// A test's hooks delay the deletions by this time.
+    delay: Duration,
+    pass: parking_lot::Mutex<Pass>,
+    /// The shard's LSN when the last search began, plus its deletions.
+    known_lsn: u64,
+}
+
+struct Page {
+    found: Expiring,
+    /// The version of the table's features.
+    version: u64,
+    before_seconds: u64,
+    is_hurried: bool,
+}
+
+impl Search<'_> {
+    async fn run(&mut self) -> Infallible {
+        let (links, reader) = (self.links, self.reader);
+        let mut news = links.readers.board().subscribe(reader.shard());
+        let mut last_begun = None;
+        loop {
+            let (lsn, begun) = (reader.last_lsn(), Instant::now());
+            *self.pass.get_mut() = Pass::new(self.before_seconds(links.clock.now().wall_millis));
+            let is_whole = self.search().await;
+            let pass = std::mem::take(self.pass.get_mut());
+            self.known_lsn = lsn.0 + pass.deleted_items();
+            self.set_overdue(!is_whole || pass.is_overdue(true));
+
+            let (ended, size) = (Instant::now(), reader.size());
+            let earliest = if is_whole { pass.earliest } else { Some(0) };
+            let due = pass.due_seconds(last_begun.replace(begun).map(|it| begun - it));
+            let rest = async {
+                self.shared
+                    .rest(
+                        pass.kept()[1] as usize,
+                        links.tuning.expiry_bytes_per_second,
+                    )
+                    .await;
+                sleep_until(ended + ended.elapsed() * IDLE_FACTOR * u32::from(earliest.is_none()))
+                    .await;
+            };
+            tokio::select! {
+                biased;
+                () = rest => {}
+                () = self.wait(&mut news, due, || is_whole && pass.is_outgrown(size, reader.size())) => {}
+            }
+            sleep_until(ended + Duration::from_millis(links.tuning.expiry_pause_millis)).await;
+            self.wait(&mut news, earliest, || reader.last_lsn() != lsn)
+                .await;
+        }
+    }
+
+    /// Waits until items with this expiry may be deleted, or until the shard `has_changed`.
+    async fn wait(
+        &self,
+        news: &mut watch::Receiver<()>,
+        expiry: Option<u64>,
+        has_changed: impl Fn() -> bool,
+    ) {
+        let delay_millis = 1000 + self.links.tuning.expiry_delay_millis;
+        let due_millis = expiry.map(|it| it.saturating_mul(1000).saturating_add(delay_millis));
+        let left = || due_millis.map(|due| due.saturating_sub(self.links.clock.now().wall_millis));
+        while !has_changed() && left() != Some(0) {
+            wait_for_news(news, left()).await;
+        }
+    }
+
+    /// Returns false if the search has not reached the last item, and must be repeated.
+    async fn search(&self) -> bool {
+        let pages = stream::unfold(Some(None), |next| async {
+            let page = self.read_page(next?).await?;
+            let next = page.found.last_key.clone().map(Some);
+            Some((page, next))
+        });
+        let at_once = if self.delay.is_zero() {
+            SHARD_COMMANDS
+        } else {
+            usize::MAX
+        };
+        let ends = pages.boxed().map(|page| async {
+            let is_last = page.found.last_key.is_none();
+            self.delete(page).await;
+            is_last
+        });
+        let ends = ends.buffer_unordered(at_once).boxed();
+        ends.fold(false, |any, is_last| std::future::ready(any || is_last))
+            .await
+    }
+
+    async fn read_page(&self, after: Option<Key>) -> Option<Page> {
+        let (links, shard) = (self.links, self.reader.shard());
+        let has_clients = links.scheduler.demand_for_routers().has_clients();
+        let changes = self.reader.last_lsn().0.saturating_sub(self.known_lsn);
+        let is_hurried = self.pass.lock().should_hurry(has_clients, changes);
+        let (turn, priority) = match is_hurried {
+            true if has_clients => (None, Priority::Repair),
+            true => (None, Priority::Normal),
+            false => (Some(self.shared.reading.lock().await), Priority::Normal),
+        };
+        let slice = links.scheduler.background(priority).await;
+        let table = Arc::clone(links.tables.borrow().get(&shard.table)?);
+        let name = table
+            .features
+            .expiry
+            .clone()
+            .filter(|it| it == self.attribute)?;
+        let now_millis = links.clock.now().wall_millis;
+        let (reader, before_seconds) = (self.reader.clone(), self.before_seconds(now_millis));
+        let most = match slice.bytes(PAGE.1) {
+            bytes if is_hurried => (HURRIED.0 * bytes / HURRIED.1, HURRIED.0 * bytes),
+            bytes => (PAGE.0, bytes),
+        };
+        let read = move || (reader.items()?).expiring(&name, after.as_ref(), before_seconds, most);
+        let mut found = links.read(read).await?;
+        drop((slice, turn));
+        self.pass.lock().add_page(&found);
+        let is_overdue = self.pass.lock().is_overdue(false);
+        self.set_overdue(is_overdue);
+        if !found.expired.is_empty() && !links.clocks_agree(shard, now_millis).await {
+            found.expired.clear();
+        }
+        Some(Page {
+            found,
+            version: table.features.version,
+            before_seconds,
+            is_hurried,
+        })
+    }
+
+    async fn delete(&self, page: Page) {
+        let (links, shard, keys) = (self.links, self.reader.shard(), page.found.expired);
+        let Some(bytes_each) = page.found.expired_bytes.checked_div(keys.len()) else {
+            return;
+        };
+        if !self.delay.is_zero() {
+            sleep(self.delay).await;
+        }
+        // Deletions fill the change log like other writes.
+        let board = links.readers.board();
+        while board.is_throttled(shard, links.clock.now().monotonic_millis) {
+            sleep(THROTTLE_PAUSE).await;
+        }
+        let expire = Upkeep::Expire {
+            version: page.version,
+            attribute: self.attribute.to_owned(),
+            before_seconds: page.before_seconds,
+            keys: keys.clone(),
+        };
+        let (turn, longest) = if page.is_hurried {
+            (self.shared.hurried_commands.acquire().await, TURN.1)
+        } else {
+            (self.shared.usual_commands.acquire().await, TURN.0)
+        };
+        let mut proposal = pin!(links.propose(shard, expire));
+        let is_slow = timeout(longest, &mut proposal).await.is_err();
+        drop(turn);
+        if is_slow {
+            proposal.await;
+        }
+        // The shard keeps items that were renewed or are in a transaction.
+        let reader = self.reader.clone();
+        let deleted = links
+            .read(move || reader.items()?.count_absent(&keys))
+            .await
+            .unwrap_or(0);
+        self.pass.lock().add_deleted(deleted, deleted * bytes_each);
+        board
+            .expired_items
+            .fetch_add(deleted as u64, Ordering::Relaxed);
+    }
+
+    fn before_seconds(&self, wall_millis: u64) -> u64 {
+        wall_millis.saturating_sub(self.links.tuning.expiry_delay_millis) / 1000
+    }
+
+    fn set_overdue(&self, is_overdue: bool) {
+        let since = is_overdue.then(|| self.links.clock.now().monotonic_millis);
+        self.links
+            .readers
+            .board()
+            .set_expiry_overdue(self.reader.shard(), since);
+    }
+}
+
+impl Drop for Search<'_> {
+    fn drop(&mut self) {
+        self.set_overdue(false);
+    }
 }
 
 impl Searches {
@@ -52,86 +269,20 @@ impl Searches {
         reader: ReadHandle,
         attribute: String,
     ) -> Infallible {
-        let tuning = &links.tuning;
-        let hooks = tuning.hooks.as_ref();
+        let hooks = links.tuning.hooks.as_ref();
         let Some(delay) = hooks.map_or(Some(Duration::ZERO), |it| it.expiry_delay()) else {
             return std::future::pending().await;
         };
-        let mut news = links.readers.board().subscribe(reader.shard());
-        loop {
-            let (lsn, mut searched) = (reader.last_lsn(), Searched::default());
-            if self
-                .search(&links, &reader, &attribute, delay, &mut searched)
-                .await
-                .is_none()
-            {
-                searched.earliest = Some(0);
-            }
-            if !searched.delayed.is_empty() {
-                sleep(delay).await;
-            }
-            for expire in searched.delayed {
-                links.propose(reader.shard(), expire).await;
-            }
-            let ended = Instant::now();
-            self.rest(searched.bytes, tuning.expiry_bytes_per_second)
-                .await;
-            let idle = ended.elapsed() * IDLE_FACTOR * u32::from(searched.earliest.is_none());
-            sleep_until(ended + idle.max(Duration::from_millis(tuning.expiry_pause_millis))).await;
-
-            let due_millis = searched.earliest.map(|seconds| {
-                (seconds.saturating_mul(1000)).saturating_add(1000 + tuning.expiry_delay_millis)
-            });
-            let left = || due_millis.map(|due| due.saturating_sub(links.clock.now().wall_millis));
-            while reader.last_lsn() == lsn && left() != Some(0) {
-                wait_for_news(&mut news, left()).await;
-            }
-        }
-    }
-
-    /// Returns `None` if the search has not reached the last item, and must be repeated.
-    async fn search(
-        &self,
-        links: &Links,
-        reader: &ReadHandle,
-        attribute: &str,
-        delay: Duration,
-        searched: &mut Searched,
-    ) -> Option<()> {
-        let (shard, mut after) = (reader.shard(), None);
-        loop {
-            let _turn = self.reading.lock().await;
-            let slice = links.scheduler.background(Priority::Normal).await;
-            let table = Arc::clone(links.tables.borrow().get(&shard.table)?);
-            let name = table.features.expiry.clone().filter(|it| it == attribute)?;
-            let now_millis = links.clock.now().wall_millis;
-            let before_seconds = now_millis.saturating_sub(links.tuning.expiry_delay_millis) / 1000;
-            let (reader, page) = (reader.clone(), (PAGE.0, slice.bytes(PAGE.1)));
-            let read =
-                move || (reader.items()?).expiring(&name, after.as_ref(), before_seconds, page);
-            let found = links.read(read).await?;
-            // The wait for a commit is no work, and must not lengthen the rest after the slice.
-            drop(slice);
-            searched.bytes += found.bytes;
-            searched.earliest = searched.earliest.into_iter().chain(found.earliest).min();
-            if !found.expired.is_empty() && links.clocks_agree(shard, now_millis).await {
-                let expire = Upkeep::Expire {
-                    version: table.features.version,
-                    attribute: attribute.to_owned(),
-                    before_seconds,
-                    keys: found.expired,
-                };
-                if delay.is_zero() {
-                    timeout(PATIENCE, links.propose(shard, expire)).await.ok()?;
-                } else {
-                    searched.delayed.push(expire);
-                }
-            }
-            after = found.last_key;
-            if after.is_none() {
-                return Some(());
-            }
-        }
+        let mut search = Search {
+            shared: &self,
+            links: &links,
+            reader: &reader,
+            attribute: &attribute,
+            delay,
+            pass: parking_lot::Mutex::default(),
+            known_lsn: reader.last_lsn().0,
+        };
+        search.run().await
     }
 
     /// Waits so long that all shards together read at this rate on average. They take turns, so

@@ -29,7 +29,8 @@ impl Demand {
         self.0 & Self::FULL.0 != 0
     }
 
-    pub(super) fn has_clients(self) -> bool {
+    /// Whether any client is active.
+    pub fn has_clients(self) -> bool {
         self.0 & Self::CLIENTS.0 != 0
     }
 

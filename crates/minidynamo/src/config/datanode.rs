@@ -102,6 +102,7 @@ impl Settings {
         let mut tuning = raft.tuning()?;
         let machine = Machine::this();
         tuning.workers = machine.workers(self.workers)?;
+        tuning.expiry_bytes_per_second = machine.expiry_bytes_per_second();
         tuning.vector_code_bytes = machine.vector_code_bytes(self.cache_memory);
         if let Some(Size(bytes)) = self.change_log_space {
             tuning.change_log_bytes = bytes;

@@ -50,6 +50,11 @@ impl Machine {
         }
     }
 
+    /// How much the searches for expired items read in a second while they find few.
+    pub(crate) fn expiry_bytes_per_second(self) -> u32 {
+        (2 << 20) * self.cores.clamp(2, 64) as u32
+    }
+
     fn caches(self) -> u64 {
         LEAST_CACHES + self.memory.saturating_sub(BASE_MEMORY) / 8
     }

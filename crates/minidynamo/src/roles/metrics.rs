@@ -409,6 +409,19 @@ fn add_node(text: &mut Exposition, metrics: &datanode::Metrics) {
         "The age of the oldest change that a leader on this node is sending to a global index.",
         metrics.index_lag.as_secs_f64(),
     );
+    text.add(
+        "minidynamo_ttl_deleted_items_total",
+        "counter",
+        "Expired items that the leaders on this node have deleted.",
+        &[],
+        metrics.expired_items,
+    );
+    text.gauge(
+        "minidynamo_ttl_overdue_seconds",
+        "For how long a leader on this node has been finding more than a fifth of its items expired, \
+         or has failed to search them.",
+        metrics.expiry_overdue.as_secs(),
+    );
     text.gauge(
         "minidynamo_change_log_bytes",
         "Changes that the replicas keep for streams and global indexes.",

@@ -1,12 +1,12 @@
 //! Prometheus finds in `/metrics` what the documents promise.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use api::v1::DynamodbRequest;
 use futures::future::join_all;
 
 use crate::support::{
-    ClusterOptions, Directory, Process, eventually, free_port, http_get, metrics_of,
+    Cluster, ClusterOptions, Directory, Process, eventually, free_port, http_get, metrics_of,
 };
 
 const REFERENCE: &str = include_str!("../../../../docs/reference/metrics.md");
@@ -56,6 +56,26 @@ fn assert_reference_has_types_and_labels(metrics: &str) {
             );
         }
     }
+}
+
+async fn assert_expiry_is_counted(cluster: &Cluster) {
+    let expires = UNIX_EPOCH.elapsed().unwrap().as_secs() - 3600;
+    let item = format!(r#"{{"key":{{"B":"b2xk"}},"expires":{{"N":"{expires}"}}}}"#);
+    eventually("an item expires", Duration::from_mins(1), || async {
+        let put = DynamodbRequest {
+            operation: "PutItem".to_owned(),
+            body: format!(r#"{{"TableName":"people","Item":{item}}}"#).into(),
+        };
+        cluster.kv(0).raw().dynamodb(put).await.unwrap();
+        let sample = r#"minidynamo_ttl_deleted_items_total{part="datanode"}"#;
+        let nodes = join_all(cluster.nodes.iter().map(metrics_of)).await;
+        nodes
+            .iter()
+            .any(|it| value(it, sample) > 0)
+            .then_some(())
+            .ok_or(sample)
+    })
+    .await;
 }
 
 /// The node has stored some items.
@@ -145,6 +165,8 @@ async fn metrics_of_routers_and_data_nodes() {
     assert!(0 < free && free < size);
 
     assert_disk_use_is_counted(&cluster.nodes[0]).await;
+
+    assert_expiry_is_counted(&cluster).await;
 
     let existing = router + node;
     assert_reference_has_types_and_labels(&existing);

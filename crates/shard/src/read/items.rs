@@ -36,8 +36,12 @@ pub struct Items {
 pub struct Expiring {
     /// The keys of the expired items.
     pub expired: Vec<Key>,
-    /// The earliest expiry of any item that was read, in seconds since the Unix epoch.
-    pub earliest: Option<u64>,
+    /// Their size in the store.
+    pub expired_bytes: usize,
+    /// The items that expire later: when, in seconds since the Unix epoch, and their sizes.
+    pub later: Vec<(u64, usize)>,
+    /// The number of items that were read.
+    pub items: usize,
     /// The search continues after this key. `None` at the end of the shard.
     pub last_key: Option<Key>,
     /// The number of bytes that were read.
@@ -213,13 +217,17 @@ impl Items {
         let mut found = Expiring::default();
         for entry in self.view.scan(&range) {
             let entry = entry?;
-            found.bytes += entry.0.len() + entry.1.len();
+            let bytes = entry.0.len() + entry.1.len();
+            found.bytes += bytes;
+            found.items += 1;
             let (key, item) = item(self.shard, entry)?;
             let value = item.value.map(EncodedItem::from_bytes);
             let expiry = value.and_then(|value| expires_at(&value, attribute, before_seconds));
-            found.earliest = found.earliest.into_iter().chain(expiry).min();
             if expiry.is_some_and(|expiry| expiry < before_seconds) {
                 found.expired.push(key.clone());
+                found.expired_bytes += bytes;
+            } else {
+                found.later.extend(expiry.map(|it| (it, bytes)));
             }
             if found.expired.len() >= most || found.bytes >= max_bytes {
                 found.last_key = Some(key);
@@ -227,6 +235,19 @@ impl Items {
             }
         }
         Ok(found)
+    }
+
+    /// How many of these keys have no item. It adds nothing to the cache of items.
+    pub fn count_absent(&self, keys: &[Key]) -> Result<usize, ReadError> {
+        let mut absent = 0;
+        for key in keys {
+            let at = keys::item(self.shard, self.generation, key);
+            absent += match self.view.get(&at)? {
+                Some(stored) => usize::from(item(self.shard, (at, stored))?.1.value.is_none()),
+                None => 1,
+            };
+        }
+        Ok(absent)
     }
 
     /// Begins to sum up the entries for an index table.
