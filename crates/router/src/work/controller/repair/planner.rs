@@ -45,6 +45,9 @@ const ACCEPTANCE: Duration = Duration::from_mins(1);
 /// How long it may take to receive the data: this long, plus the time at the slowest rate.
 const TRANSFER: Duration = Duration::from_mins(30);
 const SLOWEST_BYTES_PER_SECOND: u64 = 4 << 20;
+/// On a slower link no transfer would ever end. So after one has run out of time, its node's next
+/// ones get twice as much, up to this factor.
+const MOST_TRANSFER_FACTOR: u32 = 64;
 /// How long other nodes are preferred after a node has failed to get a replica.
 const FORGIVEN: Duration = Duration::from_mins(10);
 /// After this time, a node that has returned reports all its replicas.
@@ -75,6 +78,10 @@ pub(super) struct Planner {
     damaged: Since<(ShardId, NodeId)>,
     /// New replicas of shards that have a leader.
     arriving: Since<(ShardId, NodeId)>,
+    /// The factor for the time of each of these transfers, which is fixed at its start.
+    factors: BTreeMap<(ShardId, NodeId), u32>,
+    /// The factor for the next transfers to a live node, unless it is 1.
+    slow: BTreeMap<NodeId, u32>,
     /// Live nodes that did not manage to get a replica.
     failed: Since<NodeId>,
     /// When balancing is due.
@@ -154,6 +161,7 @@ impl Planner {
         note(&mut self.away, &away, self.now);
         note(&mut self.alive, live, self.now);
         self.failed.retain(|_, since| self.now < *since + FORGIVEN);
+        self.slow.retain(|node, _| live.contains(node));
         self.lost = forgotten;
         let draining = members.values().filter(|member| member.draining);
         self.lost.extend(draining.map(|member| member.id));
@@ -194,6 +202,7 @@ impl Planner {
         }
         note(&mut self.damaged, &damaged, self.now);
         note(&mut self.arriving, &arriving, self.now);
+        self.factors.retain(|key, _| arriving.contains(key));
     }
 
     /// The next step for a shard that should have this many replicas.
@@ -315,6 +324,19 @@ impl Planner {
         since.is_some_and(|since| self.now >= *since + time)
     }
 
+    /// Whether a transfer has run out of time. If so, the node's next ones get more.
+    fn is_overdue(&mut self, id: ShardId, node: NodeId, bytes: u64) -> bool {
+        let next = self.slow.get(&node).copied().unwrap_or(1);
+        let factor = *self.factors.entry((id, node)).or_insert(next);
+        let usual = TRANSFER + Duration::from_secs(bytes / SLOWEST_BYTES_PER_SECOND);
+        let is_overdue = self.has_lasted(self.arriving.get(&(id, node)), usual * factor);
+        if is_overdue {
+            self.slow
+                .insert(node, next.max(2 * factor).min(MOST_TRANSFER_FACTOR));
+        }
+        is_overdue
+    }
+
     /// Whether a node can't get its new replica after all.
     fn has_failed(
         &mut self,
@@ -324,11 +346,10 @@ impl Planner {
         group: &Configuration,
         node: NodeId,
     ) -> bool {
-        let limit = match group.learner {
-            Some(_) => TRANSFER + Duration::from_secs(cluster.bytes(id) / SLOWEST_BYTES_PER_SECOND),
-            None => ACCEPTANCE,
+        let is_slow = match group.learner {
+            Some(_) => self.is_overdue(id, node, cluster.bytes(id)),
+            None => self.has_lasted(self.arriving.get(&(id, node)), ACCEPTANCE),
         };
-        let is_slow = self.has_lasted(self.arriving.get(&(id, node)), limit);
         let moves = shard.incoming.is_some();
         let has_stopped = group.learner.is_some()
             && cluster.replica(id, node).is_some()

@@ -323,6 +323,18 @@ fn a_move_is_withdrawn_if_its_node_dies_fills_up_is_drained_or_takes_too_long() 
 }
 
 #[test]
+fn transfers_that_have_run_out_of_time_get_twice_as_much() {
+    let mut world = World::new("abcd", &[FIRST; 2]);
+    world.transfers = false;
+    world.forget(1);
+    for (minutes, withdrawn) in [(31, 2), (58, 2), (2, 4), (70, 4)] {
+        world.run(minutes * 60);
+        let changes = world.changes.iter().filter(|it| it.1 == Change::Withdraw);
+        assert_eq!(changes.count(), withdrawn, "{minutes}");
+    }
+}
+
+#[test]
 fn a_node_that_returns_in_time_keeps_its_replica() {
     let mut world = World::new("abcd", &[FIRST]);
     world.kill(1);
