@@ -15,7 +15,7 @@ use super::snapshot::{Snapshot, TableEntry};
 
 /// Concurrent reads. One connection sends them back to back, so that the reads share the latency of
 /// the network.
-const CONCURRENT_READS: usize = 256;
+pub(super) const CONCURRENT_READS: usize = 256;
 
 /// A barrier: reads after it return everything that was confirmed to any client before it.
 pub(crate) async fn sync(store: &dyn Coordination) -> Result<(), Error> {

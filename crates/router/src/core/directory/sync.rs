@@ -12,6 +12,7 @@ use coordination::records::Record as _;
 use coordination::registry::{self, Error};
 use coordination::tree::Node;
 use coordination::{Change, Coordination, SessionState};
+use futures::{StreamExt as _, stream};
 use model::{Shard, TableId, TableName, split};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
@@ -23,6 +24,9 @@ use rpc::ConnectionPool;
 
 /// Pause before a failed read is retried.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
+
+/// The callers that wait for each name.
+type Waiting = BTreeMap<TableName, Vec<oneshot::Sender<Found>>>;
 
 /// What the task updates.
 #[derive(Debug)]
@@ -211,7 +215,7 @@ impl DirectorySync<'_> {
         first: Lookup,
         lookups: &mut mpsc::Receiver<Lookup>,
     ) {
-        let mut waiting: BTreeMap<TableName, Vec<oneshot::Sender<Found>>> = BTreeMap::new();
+        let mut waiting = Waiting::new();
         let mut next = Some(first);
         while let Some(Lookup { name, reply }) = next {
             waiting.entry(name).or_default().push(reply);
@@ -223,16 +227,14 @@ impl DirectorySync<'_> {
             SessionState::Disconnected => Err(coordination::Error::ConnectionLoss.into()),
             SessionState::Expired => Err(coordination::Error::SessionExpired.into()),
         };
-        for (name, replies) in waiting {
-            let found = match &synced {
+        let synced = &synced;
+        let read = |name: TableName| async move {
+            match synced {
                 Ok(()) => self.read_name(store, &name).await,
                 Err(error) => Err(unavailable(error)),
-            };
-            for reply in replies {
-                // Fails if the caller has given up.
-                let _ = reply.send(found.clone());
             }
-        }
+        };
+        answer_all(waiting, read).await;
     }
 
     /// Reads the table of a name and stores it in the copy.
@@ -259,6 +261,26 @@ impl DirectorySync<'_> {
     }
 }
 
+/// Reads the names concurrently, and only for callers that still wait. The copy is not updated
+/// meanwhile, and later callers would give up before their turn.
+async fn answer_all<F: Future<Output = Found>>(waiting: Waiting, read: impl Fn(TableName) -> F) {
+    let (read, mut answers) = (&read, Vec::new());
+    for (name, replies) in waiting {
+        answers.push(async move {
+            if replies.iter().all(oneshot::Sender::is_closed) {
+                return;
+            }
+            let found = Box::pin(read(name)).await;
+            for reply in replies {
+                // Fails if the caller has given up.
+                let _ = reply.send(found.clone());
+            }
+        });
+    }
+    let answers = stream::iter(answers).buffer_unordered(read::CONCURRENT_READS);
+    answers.count().await;
+}
+
 /// Whether a table is gone, or other shards have replaced some of its first ones.
 fn has_lost_shards(snapshot: &Snapshot, table: TableId) -> bool {
     let is_successor = |it: &Shard| it.is_recovered() || split::parent(it.number).is_some();
@@ -279,5 +301,28 @@ async fn watch(
             }
             watch => return watch,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn look_ups_share_a_round_trip_and_abandoned_ones_cost_none() {
+        let (mut waiting, mut callers) = (Waiting::new(), Vec::new());
+        for number in 0..1000 {
+            let (reply, found) = oneshot::channel();
+            waiting.insert(format!("table{number}").parse().unwrap(), vec![reply]);
+            callers.extend((number % 5 == 0).then_some(found));
+        }
+        let (begun, round_trip) = (Instant::now(), Duration::from_millis(60));
+        let read = |_| async move {
+            tokio::time::sleep(round_trip).await;
+            Ok(None)
+        };
+        answer_all(waiting, read).await;
+        assert!(begun.elapsed() < 2 * round_trip);
+        assert!(callers.iter_mut().all(|it| it.try_recv().is_ok()));
     }
 }
