@@ -12,9 +12,10 @@
 //! source, whose changes must follow its parent's. So it *enters* by a file that has none of its
 //! changes, after the round has read its predecessor to the end.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use backup::{ChangeLine, Definition, Folder, Header, Info, Positions, Timeline};
+use environment::join_all;
 use model::{Archive, Bounds, Breakage, Cause, Change, Timestamp, split};
 use tokio::sync::SemaphorePermit;
 
@@ -28,6 +29,8 @@ use crate::core::background::{changes, shards};
 const STUCK_MILLIS: u64 = 30_000;
 /// What a line needs in memory besides its key and its item, in bytes.
 const LINE_BYTES: usize = 200;
+/// So many sources are read at a time. With one, a whole table would get a page in each round trip.
+const PAGES_AT_ONCE: usize = 8;
 
 /// Writes the change files of one archive. A round may be dropped at any moment.
 pub(super) struct Writer<'a> {
@@ -83,7 +86,19 @@ struct Reading<'a> {
     done: BTreeSet<u32>,
     /// Why another source was not.
     failure: Option<String>,
+    /// The sources with changes that were stored since the permit was taken.
+    unsettled: BTreeSet<u32>,
     permit: Option<SemaphorePermit<'a>>,
+}
+
+impl Reading<'_> {
+    /// Returns the source with its unread range, or notes that it is done.
+    fn rest(&mut self, source: u32, (after, last): (u64, u64)) -> Option<(u32, (u64, u64))> {
+        if after >= last {
+            self.done.insert(source);
+        }
+        (after < last).then_some((source, (after, last)))
+    }
 }
 
 impl<'a> Writer<'a> {
@@ -177,9 +192,7 @@ impl<'a> Writer<'a> {
         let (mut next, mut new): (Vec<_>, Vec<_>) = (answers.bounds.clone().into_iter())
             .partition(|(source, _)| self.stored.contains_key(source));
         loop {
-            for source in next {
-                self.read(source, &mut reading, info, answers).await?;
-            }
+            self.read(next, &mut reading, info, answers).await?;
             (next, new) = new.into_iter().partition(|(source, _)| {
                 changes::predecessor(*source).is_none_or(|it| reading.done.contains(&it))
             });
@@ -189,7 +202,7 @@ impl<'a> Writer<'a> {
             let starts = next.iter().map(|(source, it)| (*source, it.start));
             reading.pending.after.extend(starts);
             if !mutant!(SourceEntersWithChanges) {
-                self.end_file(&mut reading, answers).await?;
+                self.end_turn(&mut reading, answers).await?;
             }
         }
         if let Some((source, _)) = new.first() {
@@ -200,35 +213,49 @@ impl<'a> Writer<'a> {
         Ok(reading)
     }
 
-    /// Reads a source, and stores each file that gets full. Fails only if the store does.
+    /// Reads these sources, and stores each file that gets full. Fails only if the store does.
     async fn read(
         &mut self,
-        (source, bounds): (u32, Bounds),
+        sources: Vec<(u32, Bounds)>,
         reading: &mut Reading<'a>,
         info: &Info,
         answers: &Answers,
     ) -> Result<(), Error> {
-        let (admin, table) = (self.admin, self.folder.id.table);
-        let mut after = self.stored.get(&source).copied().unwrap_or(bounds.start);
-        while after < bounds.last {
-            let changes = match changes::read(admin, table, source, (after, bounds.last)).await {
-                Ok(changes) => changes,
-                Err(_) if mutant!(ResolvedDespiteUnread) => break,
-                Err(error) => {
-                    reading.failure = Some(error.to_string());
-                    return Ok(());
+        let (admin, table, mut unread) = (self.admin, self.folder.id.table, VecDeque::new());
+        for (source, bounds) in sources {
+            let after = self.stored.get(&source).copied().unwrap_or(bounds.start);
+            unread.extend(reading.rest(source, (after, bounds.last)));
+        }
+        while !unread.is_empty() {
+            let some = unread.drain(..PAGES_AT_ONCE.min(unread.len()));
+            let pages = join_all(some.map(|(source, range)| async move {
+                (
+                    source,
+                    range,
+                    changes::read(admin, table, source, range).await,
+                )
+            }));
+            for (source, (mut after, last), page) in pages.await {
+                match page {
+                    Ok(changes) => {
+                        for (position, change) in changes {
+                            after = position;
+                            reading.pending.add(line(info, source, position, change));
+                        }
+                        reading.pending.after.insert(source, after);
+                        unread.extend(reading.rest(source, (after, last)));
+                    }
+                    Err(_) if mutant!(ResolvedDespiteUnread) => _ = reading.done.insert(source),
+                    Err(error) => reading.failure = Some(error.to_string()),
                 }
-            };
-            for (position, change) in changes {
-                after = position;
-                reading.pending.add(line(info, source, position, change));
+                if reading.pending.bytes >= admin.options.timing.backups.file_bytes {
+                    self.end_file(reading, answers).await?;
+                }
             }
-            reading.pending.after.insert(source, after);
-            if reading.pending.bytes >= admin.options.timing.backups.file_bytes {
-                self.end_file(reading, answers).await?;
+            if !reading.unsettled.is_empty() {
+                self.end_turn(reading, answers).await?;
             }
         }
-        reading.done.insert(source);
         Ok(())
     }
 
@@ -240,11 +267,23 @@ impl<'a> Writer<'a> {
     ) -> Result<(), Error> {
         let pending = std::mem::take(&mut reading.pending);
         reading.bytes += pending.bytes;
-        let sources = pending.after.keys().copied().collect();
-        self.store(pending, None, answers).await?;
-        // A long backlog must not keep other archives waiting.
+        reading.unsettled.extend(pending.after.keys());
+        self.store(pending, None, answers).await
+    }
+
+    /// Stores and settles all that was read. Other archives get the permit meanwhile, so that a long
+    /// backlog does not keep them waiting.
+    async fn end_turn(
+        &mut self,
+        reading: &mut Reading<'a>,
+        answers: &Answers,
+    ) -> Result<(), Error> {
+        if !reading.pending.after.is_empty() {
+            self.end_file(reading, answers).await?;
+        }
         reading.permit = None;
-        self.settle(sources).await;
+        let sources = std::mem::take(&mut reading.unsettled);
+        self.settle(sources.into_iter().collect()).await;
         reading.permit = self.admin.shared.rounds.acquire().await.ok();
         Ok(())
     }

@@ -641,3 +641,38 @@ async fn a_deletion_waits_for_the_store_until_its_last_writes_are_given_up() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_archive_reads_a_shard_while_it_waits_for_another() {
+    let (things, _store) = Things::with_store(|_| {}).await;
+    things.set_recovery(true).await;
+    things.next_moment().await;
+    let relay = &things.cluster.relay;
+    let is_read = |it: &Operation| matches!(it, Operation::Read(Read::ChangeLog { .. }));
+    relay.rule(move |_, it| if is_read(it) { Fate::Spoil } else { Fate::Pass });
+    let items: Vec<_> = ('a'..='t').map(|p| format!("g=1 l=1 p={p} s=a")).collect();
+    for item in &items {
+        things.put(item).await;
+    }
+    // A read that waits is sent to further replicas. So concurrent ones alternate within a round.
+    let order = Arc::new(parking_lot::Mutex::new(Vec::new()));
+    let seen = Arc::clone(&order);
+    relay.rule(move |shard, it| {
+        if closing_time(it).is_some() {
+            seen.lock().push(None);
+        } else if is_read(it) {
+            seen.lock().push(Some(shard));
+            return Fate::Hold;
+        }
+        Fate::Pass
+    });
+    eventually("the reads overlap", async || {
+        let mut order = order.lock().clone();
+        order.dedup();
+        order.split(Option::is_none).any(|round| round.len() > 2)
+    })
+    .await;
+    relay.pass_all();
+    let moment = json!({"RestoreDateTime": things.next_moment().await});
+    assert_eq!(things.restored(moment, "restored").await, items);
+}
