@@ -132,9 +132,11 @@ impl DataNode for Service {
         &self,
         request: Request<DescribeRequest>,
     ) -> Result<Response<DescribeResponse>, Status> {
-        Ok(Response::new(
-            self.describe_replicas(request.into_inner()).await,
-        ))
+        let request = request.into_inner();
+        Ok(Response::new(match request.relay_to {
+            0 => self.describe_replicas(request).await,
+            _ => self.relay_describe(request).await?,
+        }))
     }
 
     async fn verify(

@@ -392,6 +392,10 @@ pub struct DescribeRequest {
     /// Replicas with more bytes count for `splitting_tables`. 0 for none.
     #[prost(uint64, tag = "4")]
     pub split_bytes: u64,
+    /// Pass the request on to this node, and return its response. 0 for none. Release 0.4.0 ignores
+    /// this, and describes itself.
+    #[prost(fixed64, tag = "5")]
+    pub relay_to: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DescribeResponse {
@@ -477,6 +481,12 @@ pub struct DescribeResponse {
     /// The round trip to the ZooKeeper server of its session. 0 unless that is known to be distant.
     #[prost(uint64, tag = "35")]
     pub zookeeper_distance_millis: u64,
+    /// The data nodes to which this one has no connection. Empty if only totals were requested.
+    #[prost(fixed64, repeated, tag = "40")]
+    pub unreachable: ::prost::alloc::vec::Vec<u64>,
+    /// The node that has passed this response on, or 0.
+    #[prost(fixed64, tag = "41")]
+    pub relayed_by: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RoundTrip {

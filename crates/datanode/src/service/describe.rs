@@ -3,15 +3,17 @@
 //! The controller asks for totals every few seconds, so they must cost little for idle replicas.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use api::internal::{
     DescribeRequest, DescribeResponse, QuarantinedReplica, ReplicaStatus as Wire, RoundTrip,
     ShardName, UndecidedTransaction,
 };
 use api::v1::ReplicaState;
-use model::{Fate, ShardId, TableId, Undecided, split};
+use model::{Fate, NodeId, ShardId, TableId, Undecided, split};
 use raft::Role;
 use shard::ReadHandle;
+use tonic::Status;
 
 use super::Service;
 use crate::disk_use::DiskUse;
@@ -19,7 +21,26 @@ use crate::quarantine::KeptOut;
 use crate::splits::Copying;
 use crate::worker::{ReplicaStatus, ReplicaSummary};
 
+/// Routers give up sooner, which ends the call.
+const RELAY_TIMEOUT: Duration = Duration::from_secs(30);
+
 impl Service {
+    /// Asks another node for a router that can't reach it. Fails at once without a connection.
+    pub(super) async fn relay_describe(
+        &self,
+        mut request: DescribeRequest,
+    ) -> Result<DescribeResponse, Status> {
+        let node = NodeId(std::mem::take(&mut request.relay_to));
+        if self.is_unreachable(node) {
+            return Err(Status::unavailable("no connection to that data node"));
+        }
+        let ask = async |mut client: rpc::Client| client.describe(request).await;
+        Ok(DescribeResponse {
+            relayed_by: self.node.0,
+            ..self.links.pool.call(node, RELAY_TIMEOUT, ask).await?
+        })
+    }
+
     pub(super) async fn describe_replicas(&self, request: DescribeRequest) -> DescribeResponse {
         let table = (request.table != 0).then_some(TableId(request.table));
         // A copy ends after its children have started. In this order, the answer has one of them.
@@ -72,6 +93,8 @@ impl Service {
             tls: protection.tls,
             security_warnings: protection.warnings,
             round_trips: self.round_trips(request),
+            unreachable: self.unreachable(request),
+            relayed_by: 0,
             zookeeper_distance_millis: self.zookeeper_distance_millis().unwrap_or_default(),
             undecided,
             keeping_commits,
@@ -123,6 +146,19 @@ impl Service {
             })
         });
         measured.collect()
+    }
+
+    fn unreachable(&self, request: DescribeRequest) -> Vec<u64> {
+        if request.totals_only {
+            return Vec::new();
+        }
+        let members = self.links.pool.members().borrow().clone();
+        let missed = members.into_iter().filter(|&it| self.is_unreachable(it));
+        missed.map(|it| it.0).collect()
+    }
+
+    fn is_unreachable(&self, node: NodeId) -> bool {
+        self.links.pool.is_suspect(node, Duration::MAX)
     }
 
     fn zookeeper_distance_millis(&self) -> Option<u64> {

@@ -4,6 +4,7 @@
 mod disks;
 pub(crate) mod drain_node;
 pub(crate) mod forget_node;
+mod links;
 pub(crate) mod list_nodes;
 mod security;
 mod shards;

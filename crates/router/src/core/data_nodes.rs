@@ -30,6 +30,7 @@
 pub(crate) mod changes;
 pub(crate) mod choice;
 pub(crate) mod describe;
+mod detour;
 pub(crate) mod first;
 pub(crate) mod leaders;
 pub(crate) mod policy;

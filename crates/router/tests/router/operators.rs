@@ -368,3 +368,28 @@ async fn a_split_by_hand_is_safe_to_repeat_and_bad_input_changes_nothing() {
     let shards: Vec<_> = shards.iter().map(|it| (it.index, it.splitting)).collect();
     assert_eq!(shards, [(4096, false), (4097, false), (1, false)]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replicas_move_although_the_nodes_always_describe_them_late() {
+    let cluster = Cluster::start(4).await;
+    cluster.relay.describe_late();
+    let client = cluster.router().await;
+    client.create("people", 1).await.unwrap();
+    let session = cluster.store.session();
+    let shard = async || {
+        let name = "people".parse().unwrap();
+        let table = coordination::registry::find_table(&*session, &name).await;
+        table.unwrap().unwrap().value.shards[0].clone()
+    };
+    let drained = shard().await.nodes[2];
+    let request = api::v1::DrainNodeRequest {
+        node: drained.to_string(),
+        undo: false,
+    };
+    client.operator().drain_node(request).await.unwrap();
+    eventually("the replica moves", async || {
+        let shard = shard().await;
+        shard.incoming.is_some() || !shard.nodes.contains(&drained)
+    })
+    .await;
+}

@@ -34,6 +34,16 @@ def assert_zones(status: str, servers: list[Machine]) -> None:
         assert re.search(f"^{server.address}:7500 .*{region}", status, re.MULTILINE), status
 
 
+def cut(server: Machine, address: str) -> None:
+    """Its packets to this address go to a card that does not exist. Its clients still reach it."""
+    server.run(f"ip neighbour replace {address} lladdr 02:00:00:00:00:ff dev eth0")
+
+
+def names_only_the_link(status: str) -> bool:
+    link = re.search(f"in zone {REGIONS[1]} and .* in zone {REGIONS[0]} can't reach each other", status)
+    return bool(link) and "every shard can serve" in status and "LOST" not in status
+
+
 def follow_page(binary: Path, reader: Reader, servers: list[Machine], _balancer: Machine) -> None:
     check.build_and_boot(binary, servers)
     check.prepare_machines(reader, servers)
@@ -44,11 +54,14 @@ def follow_page(binary: Path, reader: Reader, servers: list[Machine], _balancer:
     assert "first-order" in reader.follow("Connect your programs")
 
     home, orders = servers[0], {f"order-{number}" for number in range(40)}
-    say("cutting the home off")
     others = [server.address for server in servers[1:]]
-    # Its packets to the others go to a card that does not exist. Its clients still reach it.
-    for other in others:
-        home.run(f"ip neighbour replace {other} lladdr 02:00:00:00:00:ff dev eth0")
+    say("cutting one link")
+    cut(home, others[0])
+    at_home = "env -u MINIDYNAMO_KEY minidynamo --certs certs/cluster --router https://$M1:7400"
+    until(lambda: names_only_the_link(reader.type(f"{at_home} status || true")))
+    reader.type("until db scan shop-new; do db create-table shop-new --key id:S || sleep 1; done")
+    say("cutting the home off")
+    cut(home, others[1])
     assert not write(home, {"unconfirmed"})
     until(lambda: write(servers[1], orders))
     assert read(home, consistent=False) == {"first-order"}

@@ -20,6 +20,7 @@ use model::{NodeId, Shard, ShardId, TableName, split};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::core::admin::Admin;
+use crate::core::data_nodes::describe::about;
 use crate::core::placement::Cluster;
 use crate::core::tables::progress::{builds_child, is_whole};
 
@@ -72,7 +73,10 @@ pub(super) async fn examine(admin: &Admin, cluster: &Cluster<'_>, deadline: Inst
                 return;
             }
             sleep(Duration::from_millis(pause)).await;
-            let answers = admin.data_nodes.describe_all(nodes.clone(), None).await;
+            let answers = admin
+                .data_nodes
+                .ask_all_by_any_way(cluster.snapshot, &nodes, about(None, false))
+                .await;
             let snapshot = Arc::clone(&admin.directory.snapshot());
             let later = judge(&Cluster::new(&snapshot, &answers));
             let lasting: BTreeSet<_> = later.problems.iter().map(|it| it.id).collect();

@@ -11,6 +11,7 @@ use model::{ClusterId, Level, NodeId, RouterId, Table, TableState};
 use tokio::time::{Instant, timeout_at};
 
 use super::disks;
+use super::links;
 use super::list_nodes::NodeReport;
 use super::security;
 use super::shards::Shards;
@@ -107,6 +108,7 @@ pub(crate) async fn status(
     let zookeeper = admin.options.coordination.servers();
     let down = zookeeper.iter().filter_map(zookeeper_trouble);
     notices.extend(down.map(|trouble| format!("{trouble}. Start it, or replace it.")));
+    notices.extend(links::notices(&placed));
     notices.extend(backup_stores(&cluster));
     notices.extend(security::notices(
         &cluster.routers,

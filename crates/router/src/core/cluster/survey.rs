@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::shards::{self, Shards};
 use crate::core::admin::Admin;
-use crate::core::data_nodes::describe::Answers;
+use crate::core::data_nodes::describe::{Answers, about};
 use crate::core::directory::Snapshot;
 use crate::core::placement::Cluster;
 
@@ -38,8 +38,10 @@ impl Surveys {
         nodes: BTreeSet<NodeId>,
         deadline: Instant,
     ) -> Survey {
+        let known = Arc::clone(&admin.directory.snapshot());
         let ask = async {
-            let answers = admin.data_nodes.describe_all(nodes, None).await;
+            let (data_nodes, all) = (&admin.data_nodes, about(None, false));
+            let answers = data_nodes.ask_all_by_any_way(&known, &nodes, all).await;
             let snapshot = Arc::clone(&admin.directory.snapshot());
             let shards = shards::examine(admin, &Cluster::new(&snapshot, &answers), deadline).await;
             Survey {
@@ -48,7 +50,6 @@ impl Surveys {
                 shards,
             }
         };
-        let known = Arc::clone(&admin.directory.snapshot());
         let shards = known.tables().map(|it| it.value.shards.len()).sum();
         self.share(shards, Box::pin(ask)).await
     }

@@ -6,10 +6,14 @@ use std::time::Duration;
 use api::internal::{Configuration, DescribeRequest, DescribeResponse, Member};
 use environment::join_all;
 use model::{NodeId, Shard, TableId, TransactionId, Undecided};
-use tokio::time::timeout;
+use tokio::time::Instant;
 use tracing::{debug, warn};
 
 use super::DataNodes;
+use crate::core::directory::Snapshot;
+
+/// A [look](DataNodes::look) may take this many times as long as other questions.
+const LONGEST_LOOK: u32 = 16;
 
 /// Each node's answer, or why there is none.
 pub(crate) type Answers = BTreeMap<NodeId, Result<DescribeResponse, String>>;
@@ -25,6 +29,22 @@ impl DataNodes {
         self.describe_all_within(nodes, table, patience).await
     }
 
+    /// The same for repeated looks, whose answers grow with the number of replicas. A node whose
+    /// answer is always late would never get a repair or a split. So a look may take twice as long as
+    /// the last one `took`, and updates that.
+    pub(crate) async fn look(
+        &self,
+        nodes: BTreeSet<NodeId>,
+        table: Option<TableId>,
+        took: &mut Duration,
+    ) -> Answers {
+        let (usual, begun) = (self.timing.describe_timeout, Instant::now());
+        let patience = (*took * 2).clamp(usual, usual * LONGEST_LOOK);
+        let answers = self.describe_all_within(nodes, table, patience).await;
+        *took = begun.elapsed();
+        answers
+    }
+
     /// The same with another timeout.
     pub(crate) async fn describe_all_within(
         &self,
@@ -33,9 +53,10 @@ impl DataNodes {
         patience: Duration,
     ) -> Answers {
         let questions = nodes.into_iter().map(|node| async move {
-            let answer = timeout(patience, self.describe(node, table, false)).await;
-            let answer = answer.unwrap_or_else(|_| Err("it does not answer in time".to_owned()));
-            (node, answer)
+            (
+                node,
+                self.ask_node(node, about(table, false), patience).await,
+            )
         });
         join_all(questions).await.into_iter().collect()
     }
@@ -43,7 +64,8 @@ impl DataNodes {
     /// Asks all these nodes for the transactions that have been prepared for at least this long.
     pub(crate) async fn undecided(
         &self,
-        nodes: BTreeSet<NodeId>,
+        known: &Snapshot,
+        nodes: &BTreeSet<NodeId>,
         after: Duration,
     ) -> BTreeMap<TransactionId, Undecided> {
         let request = DescribeRequest {
@@ -51,11 +73,8 @@ impl DataNodes {
             undecided_after_millis: u32::try_from(after.as_millis().max(1)).unwrap_or(u32::MAX),
             ..DescribeRequest::default()
         };
-        let questions = nodes
-            .into_iter()
-            .map(|node| async move { (node, self.ask_node(node, request).await) });
         let mut found = BTreeMap::new();
-        for (node, answer) in join_all(questions).await {
+        for (node, answer) in self.ask_all_by_any_way(known, nodes, request).await {
             let told = match answer {
                 Ok(answer) => answer.undecided,
                 Err(reason) => {
@@ -84,7 +103,8 @@ impl DataNodes {
             split_bytes,
             ..DescribeRequest::default()
         };
-        let answers = join_all(nodes.iter().map(|&node| self.ask_node(node, request))).await;
+        let limit = self.timing.describe_timeout;
+        let answers = join_all(nodes.iter().map(|&it| self.ask_node(it, request, limit))).await;
         let tables = answers
             .into_iter()
             .flatten()
@@ -92,10 +112,10 @@ impl DataNodes {
         tables.map(TableId).collect()
     }
 
-    /// The totals of those of these nodes that answer.
-    pub(crate) async fn totals(&self, nodes: &BTreeSet<NodeId>) -> Vec<DescribeResponse> {
-        let totals = nodes.iter().map(|&node| self.describe(node, None, true));
-        join_all(totals).await.into_iter().flatten().collect()
+    /// The totals of the live nodes that answer.
+    pub(crate) async fn totals(&self, known: &Snapshot) -> Vec<DescribeResponse> {
+        let totals = self.ask_all_by_any_way(known, &known.live, about(None, true));
+        totals.await.into_values().flatten().collect()
     }
 
     pub(crate) async fn describe(
@@ -104,30 +124,40 @@ impl DataNodes {
         table: Option<TableId>,
         totals_only: bool,
     ) -> Result<DescribeResponse, String> {
-        let request = DescribeRequest {
-            table: table.map_or(0, |table| table.0),
-            totals_only,
-            ..DescribeRequest::default()
-        };
-        self.ask_node(node, request).await
+        let limit = self.timing.describe_timeout;
+        self.ask_node(node, about(table, totals_only), limit).await
     }
 
-    async fn ask_node(
+    pub(super) async fn ask_node(
         &self,
         node: NodeId,
         request: DescribeRequest,
+        timeout: Duration,
     ) -> Result<DescribeResponse, String> {
-        let timeout = self.timing.describe_timeout;
         let ask = async |mut client: rpc::Client| client.describe(request).await;
         let answer = self.pool.call(node, timeout, ask).await;
         let answer = answer.map_err(|status| status.message().to_owned())?;
-        if answer.node != node.0 {
+        // A node of release 0.4.0 relays nothing, and describes itself.
+        let expected = match request.relay_to {
+            0 => node.0,
+            other => other,
+        };
+        if answer.node != expected {
             return Err(format!(
                 "another data node answers at its address: {}",
                 NodeId(answer.node)
             ));
         }
         Ok(answer)
+    }
+}
+
+/// The question about one table or all tables.
+pub(crate) fn about(table: Option<TableId>, totals_only: bool) -> DescribeRequest {
+    DescribeRequest {
+        table: table.map_or(0, |table| table.0),
+        totals_only,
+        ..DescribeRequest::default()
     }
 }
 

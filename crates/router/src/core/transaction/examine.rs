@@ -75,10 +75,10 @@ impl Transactions {
         wanted: Option<Decision>,
     ) -> Result<Findings, Error> {
         let session = self.sessions.connected()?;
-        let live = self.directory.snapshot().live.clone();
+        let known = Arc::clone(&self.directory.snapshot());
         let prepared = self
             .data_nodes
-            .undecided(live, Duration::ZERO)
+            .undecided(&known, &known.live, Duration::ZERO)
             .await
             .remove(&id);
         let entry = read_transaction(&*session.store, id)
@@ -120,9 +120,10 @@ impl Transactions {
     ) -> Vec<TransactionId> {
         let left = deadline.saturating_duration_since(Instant::now());
         let deadline = Instant::now() + self.timing.describe_timeout.min(left / 2);
-        let old = self
-            .data_nodes
-            .undecided(nodes, self.timing.transactions.undecided_after);
+        let known = Arc::clone(&self.directory.snapshot());
+        let old =
+            self.data_nodes
+                .undecided(&known, &nodes, self.timing.transactions.undecided_after);
         let old = timeout_at(deadline, old).await.unwrap_or_default();
         let examined = old
             .into_iter()

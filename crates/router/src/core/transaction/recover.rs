@@ -313,9 +313,11 @@ impl Hands {
     /// A pending entry has no timestamp, but shards need it to find their decision. The shards that
     /// are still prepared know it.
     async fn timestamp_of_intents(&self) -> Option<Timestamp> {
-        let live = self.transactions.directory.snapshot().live.clone();
+        let known = Arc::clone(&self.transactions.directory.snapshot());
         let data_nodes = &self.transactions.data_nodes;
-        let undecided = data_nodes.undecided(live, Duration::ZERO).await;
+        let undecided = data_nodes
+            .undecided(&known, &known.live, Duration::ZERO)
+            .await;
         undecided.get(&self.case.id).map(|found| found.timestamp)
     }
 

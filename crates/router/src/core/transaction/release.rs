@@ -37,7 +37,7 @@ pub(super) async fn run(transactions: &Transactions) {
             tables: std::sync::Arc::clone(&transactions.directory.snapshot()),
             silent: BTreeSet::new(),
         };
-        let nodes = transactions.data_nodes.totals(&pass.tables.live).await;
+        let nodes = transactions.data_nodes.totals(&pass.tables).await;
         let shards = nodes.into_iter().flat_map(|it| it.keeping_commits);
         let shards = shards.map(|it| ShardId {
             table: TableId(it.table),

@@ -109,10 +109,10 @@ async fn sweep_entries(
 async fn intents(transactions: &Arc<Transactions>, session: &Arc<Session>) {
     let timing = &transactions.timing.transactions;
     loop {
-        let live = transactions.directory.snapshot().live.clone();
+        let known = Arc::clone(&transactions.directory.snapshot());
         let undecided = transactions
             .data_nodes
-            .undecided(live, timing.undecided_after)
+            .undecided(&known, &known.live, timing.undecided_after)
             .await;
         if !undecided.is_empty() {
             info!(

@@ -18,6 +18,7 @@ use super::machine::{Controller, Effect, Event, Known, Patience};
 use super::{features, index_marks, relist, repair, splits};
 use crate::core::background::report;
 use crate::core::data_nodes::choice::Needs;
+use crate::core::data_nodes::describe::about;
 use crate::core::data_nodes::policy::AfterSplit;
 use crate::core::data_nodes::run::{End, Request, Reread};
 use crate::core::database::Database;
@@ -235,12 +236,9 @@ impl Hands {
     }
 
     async fn poll(&self, table: TableId, node: NodeId) -> Event {
-        match self
-            .database
-            .data_nodes
-            .describe(node, Some(table), false)
-            .await
-        {
+        let known = Arc::clone(&self.database.directory.snapshot());
+        let (data_nodes, request) = (&self.database.data_nodes, about(Some(table), false));
+        match data_nodes.ask_by_any_way(&known, node, request).await {
             Ok(answer) => {
                 let leads = answer.replicas.iter().filter(|replica| {
                     replica.table == table.0 && replica.state() == ReplicaState::Leader

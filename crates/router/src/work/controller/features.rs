@@ -36,7 +36,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::pace::Pace;
-use crate::core::data_nodes::describe::Answers;
+use crate::core::data_nodes::describe::{Answers, about};
 use crate::core::database::Database;
 use crate::core::database::call::Call;
 use crate::core::directory::{Snapshot, TableEntry, read, unavailable};
@@ -133,11 +133,13 @@ pub(super) async fn collect_doubts(database: &Database, doubted: &Doubted) {
         let Some(table) = index.map(|it| it.value.id) else {
             continue;
         };
+        // Every answer has all doubted tables. Naming a table saves the node some work.
+        let (known, request) = (&*snapshot, about(Some(table), true));
         let mut questions = Vec::new();
         for &node in &snapshot.live {
             questions.push(async move {
-                // Every answer has all doubted tables. Naming a table saves the node some work.
-                if let Ok(answer) = database.data_nodes.describe(node, Some(table), true).await {
+                let answer = database.data_nodes.ask_by_any_way(known, node, request);
+                if let Ok(answer) = answer.await {
                     let tables = answer.doubted_tables.into_iter().map(TableId);
                     doubted.lock().extend(tables);
                 }

@@ -67,8 +67,9 @@ async fn look(
     doubted: &Doubted,
     waiting: &mut BTreeMap<TableId, Instant>,
 ) -> Result<(), registry::Error> {
-    let live = database.directory.snapshot().live.clone();
-    let totals = database.data_nodes.totals(&live).await;
+    let known = std::sync::Arc::clone(&database.directory.snapshot());
+    let live = known.live.clone();
+    let totals = database.data_nodes.totals(&known).await;
     let tables = totals.iter().flat_map(|total| &total.doubted_tables);
     doubted.lock().extend(tables.map(|&id| TableId(id)));
     let store = &*session.store;

@@ -43,7 +43,7 @@ pub(super) async fn run(database: &Database, session: &Session) {
         .min(timing.replace_stopped_after)
         .min(timing.balance_every);
     let mut pace = Pace::new(&database.directory, PAUSE.0, longest);
-    let mut holes = BTreeSet::new();
+    let (mut holes, mut took) = (BTreeSet::new(), Duration::ZERO);
     loop {
         tokio::select! {
             biased;
@@ -60,7 +60,7 @@ pub(super) async fn run(database: &Database, session: &Session) {
         }
         let answers = database
             .data_nodes
-            .describe_all(snapshot.live.clone(), None)
+            .look(snapshot.live.clone(), None, &mut took)
             .await;
         let plan = planner.plan(begin.elapsed(), &mut Cluster::new(&snapshot, &answers));
         pace.looked_at(&snapshot);

@@ -50,7 +50,7 @@ pub(super) async fn run(admin: &Admin) {
     let mut pace = Pace::new(&admin.directory, PAUSE.0, longest);
     let (mut planner, mut drivers) = (Planner::new(split_bytes), JoinSet::new());
     let (begin, reporting) = (Instant::now(), Reporting(&admin.reports));
-    let mut settle = PAUSE.0;
+    let (mut settle, mut took) = (PAUSE.0, Duration::ZERO);
     loop {
         let mut ended = tokio::select! {
             biased;
@@ -78,7 +78,7 @@ pub(super) async fn run(admin: &Admin) {
         let tables = tables_with_work(admin, &snapshot).await;
         let mut plan = Plan::default();
         if !tables.is_empty() {
-            plan = look(admin, &tables, &mut planner, begin).await;
+            plan = look(admin, &tables, &mut planner, begin, &mut took).await;
             pace.looked_at(&snapshot);
         } else if drivers.is_empty() {
             planner = Planner::new(split_bytes);
@@ -123,12 +123,13 @@ async fn look(
     tables: &BTreeSet<TableId>,
     planner: &mut Planner,
     begin: Instant,
+    took: &mut Duration,
 ) -> Plan {
     let snapshot = Arc::clone(&admin.directory.snapshot());
     let only = tables.first().copied().filter(|_| tables.len() == 1);
     let answers = admin
         .data_nodes
-        .describe_all(snapshot.live.clone(), only)
+        .look(snapshot.live.clone(), only, took)
         .await;
     for &table in tables {
         if let Some(entry) = snapshot.by_id(table)

@@ -63,3 +63,31 @@ async fn a_table_is_created_while_one_of_three_nodes_is_down_and_its_replicas_fo
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_only_other_nodes_reach_leads_new_shards_and_is_not_down() {
+    let cluster = Cluster::start(3).await;
+    let address = cluster.nodes[0].address();
+    cluster.relay.refuse(address.clone());
+    let router = cluster.router().await;
+    let things = Things { cluster, router };
+    things.call("CreateTable", with_indexes(TABLE, 1)).await;
+    things.until_active(TABLE).await;
+    eventually("the status names only the link", async || {
+        let status = things.router.status().await.unwrap();
+        let link = format!("reaches data node {address} only through other nodes");
+        status.problems.is_empty()
+            && (status.down_nodes, status.under_replicated_shards) == (0, 0)
+            && status.notices.concat().contains(&link)
+    })
+    .await;
+
+    // Another node's own description does not count for it.
+    things.cluster.relay.ignore_relay_to();
+    let nodes = things.router.status().await.unwrap().nodes;
+    assert!(
+        nodes
+            .iter()
+            .any(|it| it.address == address && !it.reachable)
+    );
+}

@@ -286,6 +286,10 @@ impl Node {
         }
     }
 
+    pub fn address(&self) -> String {
+        self.options.listen.to_string()
+    }
+
     /// Lets a router call this node directly.
     pub fn share_process_with(&self, router: &mut Options) {
         router.local_nodes = self.options.local_nodes.clone();

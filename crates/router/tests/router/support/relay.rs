@@ -83,6 +83,10 @@ struct Shared {
     last_asked: watch::Sender<String>,
     /// The address of a node whose operations are held, whatever the rule says.
     silent: watch::Sender<Option<String>>,
+    /// The address of a node to which routers can't connect.
+    unreachable: Mutex<String>,
+    ignores_relay_to: AtomicBool,
+    describes_late: AtomicBool,
     hides_splits: AtomicBool,
     refuses_destroy: AtomicBool,
     seems_distant: AtomicBool,
@@ -97,6 +101,9 @@ impl Default for Relay {
             cancelled: AtomicU64::new(0),
             last_asked: watch::Sender::default(),
             silent: watch::Sender::default(),
+            unreachable: Mutex::default(),
+            ignores_relay_to: AtomicBool::new(false),
+            describes_late: AtomicBool::new(false),
             hides_splits: AtomicBool::new(false),
             refuses_destroy: AtomicBool::new(false),
             seems_distant: AtomicBool::new(false),
@@ -121,6 +128,21 @@ impl Relay {
     /// From now on, holds all operations for the node at this address.
     pub fn silence(&self, address: &str) {
         self.0.silent.send_replace(Some(address.to_owned()));
+    }
+
+    /// From now on, routers get no new connection to this address.
+    pub fn refuse(&self, address: String) {
+        *self.0.unreachable.lock() = address;
+    }
+
+    /// From now on, each node describes only itself, as in release 0.4.0.
+    pub fn ignore_relay_to(&self) {
+        self.0.ignores_relay_to.store(true, Ordering::SeqCst);
+    }
+
+    /// From now on, a description of all replicas takes longer than routers usually wait.
+    pub fn describe_late(&self) {
+        self.0.describes_late.store(true, Ordering::SeqCst);
     }
 
     /// From now on, the nodes name no table whose splits the controller should finish.
@@ -178,6 +200,9 @@ impl Network for Relay {
     fn connect(&self, address: &str) -> BoxFuture<'static, io::Result<Socket>> {
         let (shared, address) = (Arc::clone(&self.0), address.to_owned());
         Box::pin(async move {
+            if *shared.unreachable.lock() == address {
+                return Err(io::ErrorKind::ConnectionRefused.into());
+            }
             let network: Arc<dyn Network> = Arc::new(Tcp);
             let channel = rpc::connect(&network, &address, &rpc::Timing::default()).await;
             let node = rpc::client_of(channel.map_err(io::Error::other)?);
@@ -236,8 +261,15 @@ impl DataNode for Passage {
 
     async fn describe(
         &self,
-        request: Request<internal::DescribeRequest>,
+        mut request: Request<internal::DescribeRequest>,
     ) -> Results<internal::DescribeResponse> {
+        if self.shared.ignores_relay_to.load(Ordering::SeqCst) {
+            request.get_mut().relay_to = 0;
+        }
+        let is_about_all = *request.get_ref() == internal::DescribeRequest::default();
+        if is_about_all && self.shared.describes_late.load(Ordering::SeqCst) {
+            tokio::time::sleep(super::cluster::timing().describe_timeout * 11 / 10).await;
+        }
         let mut answer = self.node.clone().describe(request).await?;
         if self.shared.hides_splits.load(Ordering::SeqCst) {
             answer.get_mut().splitting_tables.clear();

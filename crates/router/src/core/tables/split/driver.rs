@@ -17,8 +17,9 @@ use crate::core::admin::Admin;
 use crate::core::background::backoff::Backoff;
 use crate::core::placement::Cluster;
 
-/// How long an obstacle may last once all replicas copy. An election should not waste the copies.
-const OBSTACLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long an obstacle may last once all replicas copy: at least, and at most. An election should
+/// not waste the copies. Nodes end a copy for which nobody has asked for ten minutes.
+const OBSTACLE_TIMEOUT: (Duration, Duration) = (Duration::from_secs(10), Duration::from_mins(5));
 /// The first and the longest pause after an obstacle.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
 /// How long a node may take to answer, apart from its wait for transactions.
@@ -46,6 +47,29 @@ pub(super) struct Driver<'a> {
     /// All replicas have accepted the split, so it may happen even if this driver fails.
     pub(super) has_begun: bool,
     retire_wait: Duration,
+    /// The time of the last look at the replicas.
+    look_took: Duration,
+}
+
+/// Decides when an obstacle ends a split whose replicas copy. It may last as long as the copies have
+/// advanced. Otherwise a busy shard whose replica lags now and then would begin again for ever, and
+/// grow meanwhile.
+#[derive(Default)]
+struct Effort {
+    copied_for: Duration,
+}
+
+impl Effort {
+    fn note(&mut self, step: &Result<Progress, String>, took: Duration) {
+        if matches!(step, Ok(Progress::Advancing)) {
+            self.copied_for += took;
+        }
+    }
+
+    fn obstacle_timeout(&self) -> Duration {
+        self.copied_for
+            .clamp(OBSTACLE_TIMEOUT.0, OBSTACLE_TIMEOUT.1)
+    }
 }
 
 /// Does the controller's work on one shard. The error says why the shard can't split.
@@ -73,6 +97,7 @@ impl<'a> Driver<'a> {
             cut: None,
             has_begun: false,
             retire_wait: admin.options.timing.split_wait.0,
+            look_took: Duration::ZERO,
         }
     }
 
@@ -80,9 +105,12 @@ impl<'a> Driver<'a> {
     /// `start_timeout`. A failure removes the copies.
     pub(super) async fn run(&mut self, start_timeout: Duration) -> Result<(), String> {
         let (mut retire_pauses, mut attempts) = (Backoff::between(RETIRE_PAUSES), 0);
-        let mut blocked = None;
+        let (mut blocked, mut effort) = (None, Effort::default());
         let reason = loop {
-            match self.advance().await {
+            let begun = Instant::now();
+            let step = self.advance().await;
+            effort.note(&step, begun.elapsed());
+            match step {
                 Ok(Progress::Ended) => return Ok(()),
                 Ok(Progress::Advancing) => blocked = None,
                 Ok(Progress::NotRetired) => {
@@ -96,7 +124,7 @@ impl<'a> Driver<'a> {
                     let (since, pauses) =
                         blocked.get_or_insert_with(|| (Instant::now(), Backoff::between(PAUSES)));
                     let limit = if self.has_begun {
-                        OBSTACLE_TIMEOUT
+                        effort.obstacle_timeout()
                     } else {
                         start_timeout
                     };
@@ -125,7 +153,10 @@ impl<'a> Driver<'a> {
             return Ok(Progress::Ended);
         };
         let nodes = &snapshot.live & &shard.nodes.iter().copied().collect();
-        let answers = admin.data_nodes.describe_all(nodes, Some(id.table)).await;
+        let answers = admin
+            .data_nodes
+            .look(nodes, Some(id.table), &mut self.look_took)
+            .await;
         let cluster = Cluster::new(&snapshot, &answers);
         if cluster.is_retired(id) {
             return self.list().await;
@@ -229,6 +260,26 @@ impl<'a> Driver<'a> {
                 "data node {node} does not answer: {}",
                 status.message()
             )),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_obstacle_may_last_as_long_as_the_copies_have_advanced() {
+        let mut effort = Effort::default();
+        for (step, seconds, expected) in [
+            (Ok(Progress::Advancing), 5, 10),
+            (Ok(Progress::Advancing), 55, 60),
+            (Err("a replica is behind".to_owned()), 30, 60),
+            (Ok(Progress::NotRetired), 30, 60),
+            (Ok(Progress::Advancing), 3600, 300),
+        ] {
+            effort.note(&step, Duration::from_secs(seconds));
+            assert_eq!(effort.obstacle_timeout().as_secs(), expected);
         }
     }
 }
