@@ -97,9 +97,9 @@ impl Search<'_> {
             let is_whole = self.search().await;
             let pass = std::mem::take(self.pass.get_mut());
             self.known_lsn = lsn.0 + pass.deleted_items();
-            self.set_overdue(!is_whole || pass.is_overdue(true));
-
             let (ended, size) = (Instant::now(), reader.size());
+            self.set_overdue(!is_whole || pass.stays_overdue(size));
+
             let earliest = if is_whole { pass.earliest } else { Some(0) };
             let due = pass.due_seconds(last_begun.replace(begun).map(|it| begun - it));
             let rest = async {
@@ -187,7 +187,7 @@ impl Search<'_> {
         let mut found = links.read(read).await?;
         drop((slice, turn));
         self.pass.lock().add_page(&found);
-        let is_overdue = self.pass.lock().is_overdue(false);
+        let is_overdue = self.pass.lock().is_overdue();
         self.set_overdue(is_overdue);
         if !found.expired.is_empty() && !links.clocks_agree(shard, now_millis).await {
             found.expired.clear();

@@ -24,7 +24,7 @@ use parking_lot::Mutex;
 use rpc::hooks::TestHooks;
 use shard::{Configured, IndexSum, ReadHandle};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::board::wait_for_news;
 use super::links::Links;
@@ -39,6 +39,8 @@ const PAUSE: Duration = Duration::from_millis(200);
 const STEP_BYTES: usize = 512 << 10;
 /// A comparison is given up if the index table does not catch up within this time.
 const COMPARISON_PATIENCE: Duration = Duration::from_secs(10);
+/// It waits this long for a round under way, which would otherwise be sent again.
+const ROUND_PATIENCE: Duration = Duration::from_mins(1);
 /// One round throttles writes at most this long, also the one that waited for the end of an outage.
 const LONGEST_THROTTLE: Duration = Duration::from_secs(1);
 /// An index table that confirms nothing for this long is unavailable, in milliseconds. An election
@@ -56,6 +58,8 @@ pub(super) struct Feeder<'a> {
     sent: watch::Sender<u64>,
     /// A step of the [`backfill`] holds the changes after this position back.
     held: watch::Sender<Option<u64>>,
+    /// Held during a round.
+    in_round: tokio::sync::Mutex<()>,
     /// The last known leaders of these shards.
     leaders: Mutex<BTreeMap<ShardId, NodeId>>,
     /// Since when changes have waited without any confirmation.
@@ -124,6 +128,7 @@ impl<'a> Feeder<'a> {
             }),
             sent: watch::Sender::new(configured.progress.feed(table)?.settled),
             held: watch::Sender::new(None),
+            in_round: tokio::sync::Mutex::default(),
             leaders: Mutex::default(),
             waiting_since: Mutex::default(),
             change_bytes: AtomicU64::new(0),
@@ -173,6 +178,11 @@ impl<'a> Feeder<'a> {
     }
 
     async fn while_sending<T>(&self, work: impl Future<Output = T>) -> T {
+        let work = async {
+            let done = Box::pin(work).await;
+            drop(timeout(ROUND_PATIENCE, self.in_round.lock()).await);
+            done
+        };
         tokio::select! {
             biased;
             done = work => done,
@@ -247,6 +257,7 @@ impl<'a> Feeder<'a> {
     /// Sends the next changes, at most up to the position `last`. Returns the time of the first
     /// one, or `None` if it can't be done now.
     async fn round(&self, last: u64) -> Option<u64> {
+        let _round = self.in_round.lock().await;
         // Another leader may have been further, and its changes may be trimmed.
         let after = self.sent().max(self.state()?.0.settled);
         self.sent.send_replace(after);
@@ -352,7 +363,7 @@ impl<'a> Feeder<'a> {
             };
             let recovered: Vec<_> = shards.filter(counts).map(|(id, _)| id).collect();
             let now = self.links.clock.now().wall_millis;
-            // A comparison begins by dropping the round under way, which a slow link would get again.
+            // Its comparison would only keep those of the node's other indexes waiting.
             if !self.is_available() {
                 news.mark_changed();
             } else if let Some((feed, _)) = self.state().filter(|(feed, _)| feed.fault.is_none())
@@ -383,7 +394,7 @@ impl<'a> Feeder<'a> {
 
     /// Compares the index table with the shard's items, at one position of the change log.
     async fn compare(&self) -> Option<()> {
-        let (mut expected, found) = timeout(COMPARISON_PATIENCE, self.sums()).await.ok()??;
+        let (mut expected, found) = self.sums().await?;
         let compared = async {
             loop {
                 let slice = self.links.scheduler.background(Priority::Normal).await;
@@ -416,8 +427,12 @@ impl<'a> Feeder<'a> {
             .links
             .read(move || reader.items()?.index_sum(table))
             .await?;
+        let deadline = Instant::now() + COMPARISON_PATIENCE;
         while self.sent() < items.position {
-            self.round(items.position).await?;
+            (Instant::now() < deadline).then_some(())?;
+            timeout(ROUND_PATIENCE, self.round(items.position))
+                .await
+                .ok()??;
         }
         let tables = self.links.tables.borrow().clone();
         let own = self.reader.shard();
@@ -431,7 +446,7 @@ impl<'a> Feeder<'a> {
         for (source, last) in sources {
             let shards = tables.get(&table)?.shard_ids();
             let cursors = shards.map(|(shard, _)| self.send(source, shard, Vec::new(), last));
-            for cursor in join_all(cursors).await {
+            for cursor in timeout_at(deadline, join_all(cursors)).await.ok()? {
                 let cursor = cursor.filter(|it| source != own || it.position == last)?;
                 sum = sum.wrapping_add(cursor.sum);
             }

@@ -98,13 +98,15 @@ impl Pass {
             && (!has_clients || self.read[0] / DENSE_PART < writes)
     }
 
-    /// Whether the shard has too many expired items. Until the end, those found are a sample of the rest.
-    pub(super) fn is_overdue(&self, has_ended: bool) -> bool {
-        if has_ended {
-            exceeds(minus(self.expired, self.deleted), self.kept(), OVERDUE_PART)
-        } else {
-            exceeds(self.expired, self.read, OVERDUE_PART)
-        }
+    /// Whether the shard has too many expired items. Those found so far are a sample of the rest.
+    pub(super) fn is_overdue(&self) -> bool {
+        exceeds(self.expired, self.read, OVERDUE_PART)
+    }
+
+    /// The same at the end: they were not deleted, or many more have come behind the search.
+    pub(super) fn stays_overdue(&self, size: Amount) -> bool {
+        exceeds(minus(self.expired, self.deleted), self.kept(), OVERDUE_PART)
+            || self.is_overdue() && self.is_outgrown(size, size)
     }
 
     /// When enough items will have expired for the next search. The last one began `cycle` before this one.
@@ -189,8 +191,11 @@ mod tests {
     fn items_that_were_not_deleted_earn_a_rest_and_stay_overdue() {
         for (deleted, bytes, stays) in [(300, 9000, false), (0, 12_000, true)] {
             let pass = pass(300, deleted, vec![]);
-            assert!(pass.is_overdue(false));
-            assert_eq!((pass.kept()[1], pass.is_overdue(true)), (bytes, stays));
+            assert!(pass.is_overdue() && pass.stays_overdue([1500, 15_000]));
+            assert_eq!(
+                (pass.kept()[1], pass.stays_overdue([900, 9000])),
+                (bytes, stays)
+            );
         }
     }
 }

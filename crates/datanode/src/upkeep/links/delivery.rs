@@ -134,7 +134,7 @@ impl Links {
         let attempt = self.attempt(node, shard, command.clone(), LONGEST_ATTEMPT);
         let answer = self
             .limits
-            .in_window(node, bytes, unless_stuck(attempt, &probe))
+            .in_window((node, shard.table), bytes, unless_stuck(attempt, &probe))
             .await?;
         if is_costly && is_applied(&answer) {
             self.limits.repeat_applied(shard.table, bytes);

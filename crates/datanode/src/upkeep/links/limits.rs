@@ -9,8 +9,10 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-/// The least and the most bytes under way to one node.
+/// The least and the most bytes under way to one table on one node. A stuck table holds up no other.
 const WINDOW_BYTES: (usize, usize) = (512 << 10, 32 << 20);
+/// With so many windows, those that are not in use are forgotten.
+const MOST_WINDOWS: usize = 4096;
 /// A slower answer shows a queue, in which clients' writes wait too.
 const QUEUE_TIME: Duration = Duration::from_secs(1);
 /// Repeats that fail may send so many bytes a second to one table, after a burst of so many seconds.
@@ -20,7 +22,7 @@ const REPEAT_BURST: Duration = Duration::from_secs(16);
 /// See the [module](self).
 #[derive(Default)]
 pub(crate) struct Limits {
-    windows: Mutex<BTreeMap<NodeId, Arc<Window>>>,
+    windows: Mutex<BTreeMap<(NodeId, TableId), Arc<Window>>>,
     /// Until when each table's budget for repeats is spent.
     spent_until: Mutex<BTreeMap<TableId, Instant>>,
 }
@@ -35,23 +37,29 @@ fn cost(bytes: usize) -> Duration {
 }
 
 impl Limits {
-    /// Runs an attempt when the node's window has room. A full window grows with quick answers, and
+    fn window(&self, to: (NodeId, TableId)) -> Arc<Window> {
+        let mut windows = self.windows.lock();
+        if windows.len() >= MOST_WINDOWS {
+            windows.retain(|_, it| Arc::strong_count(it) > 1);
+        }
+        Arc::clone(windows.entry(to).or_insert_with(|| {
+            Arc::new(Window {
+                free: Semaphore::new(WINDOW_BYTES.0),
+                bytes: Mutex::new(WINDOW_BYTES.0),
+            })
+        }))
+    }
+
+    /// Runs an attempt when its window has room. A full window grows with quick answers, and
     /// any window shrinks with slow ones.
     pub(super) async fn in_window<T>(
         &self,
-        node: NodeId,
+        to: (NodeId, TableId),
         bytes: usize,
         attempt: impl Future<Output = Option<T>>,
     ) -> Option<T> {
         let (least, most) = WINDOW_BYTES;
-        let new = || {
-            Arc::new(Window {
-                free: Semaphore::new(least),
-                bytes: Mutex::new(least),
-            })
-        };
-        let window = Arc::clone(self.windows.lock().entry(node).or_insert_with(new));
-        let bytes = bytes.min(least);
+        let (window, bytes) = (self.window(to), bytes.min(least));
         let mut permit = window.free.acquire_many(bytes as u32).await.ok()?;
         let (begun, was_full) = (Instant::now(), window.free.available_permits() < bytes);
         let answer = attempt.await;
@@ -112,8 +120,10 @@ mod tests {
                 sleep(Duration::from_millis(100)).await;
                 Some(sent.elapsed())
             };
-            let times =
-                join_all((0..2000).map(|_| limits.in_window(NodeId(1), 100_000, attempt()))).await;
+            let times = join_all(
+                (0..2000).map(|_| limits.in_window((NodeId(1), TableId(1)), 100_000, attempt())),
+            )
+            .await;
             assert!(times.into_iter().flatten().max().unwrap() < 2 * QUEUE_TIME);
             assert!(begun.elapsed() < Duration::from_millis(2000 * millis + 3000));
         }
