@@ -61,6 +61,7 @@ use self::group::{Group, Installing, Running};
 pub use self::input::{Applied, Callback, Held, Input, MemberChange, Room};
 pub use self::log_budget::{Claim, KeptFor};
 pub(crate) use self::log_budget::{LogBudget, MOST_DEFAULT_BYTES};
+pub use self::log_size::LogSize;
 pub use self::output::{ApplyJob, CheckResult, DataAge, LogWrite, Outputs, SendSnapshot};
 pub(crate) use self::requests::{cancelled, not_hosted, stopped, withdrawn};
 use self::state::Turn;

@@ -213,8 +213,6 @@ pub struct RecoveredGroup {
     pub preceding_term: u64,
     /// Index of the last entry, or of the point if there is none.
     pub last_index: u64,
-    /// Total size of the group's records, including all of its entries.
-    pub bytes: u64,
 }
 
 /// Sizes of the log, in bytes unless the name says otherwise.

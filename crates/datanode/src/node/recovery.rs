@@ -32,6 +32,7 @@ use crate::failure::Failed;
 use crate::runtime::raft_entry;
 use crate::tuning::Tuning;
 use crate::wire;
+use crate::worker::LogSize;
 use shard::{Broken, StateMachine};
 
 /// A replica that was found.
@@ -46,8 +47,7 @@ pub(super) struct Ready {
     /// Its Raft core.
     pub(super) replica: Box<Replica>,
     pub(super) machine: Box<StateMachine>,
-    /// The approximate size of its log, in bytes.
-    pub(super) log_bytes: u64,
+    pub(super) log_size: LogSize,
     pub(super) mismatch: Option<Mismatch>,
 }
 
@@ -161,7 +161,6 @@ fn restore(
     let membership = machine.membership()?;
     let (preceding_term, entries) =
         unapplied(shard, applied, group.preceding_term, group.entries, reader)?;
-    let log_bytes = group.bytes;
     let restored = Restored {
         hard_state: HardState {
             term: Term(group.term),
@@ -184,7 +183,7 @@ fn restore(
     Ok(Ready {
         replica,
         machine: Box::new(machine),
-        log_bytes,
+        log_size: LogSize::of(reader, shard),
         mismatch: crate::content::record_of(&**store, shard)?.mismatch,
     })
 }

@@ -41,7 +41,7 @@ use crate::tasks::{Expected, FirstSnapshot};
 use crate::tuning::Tuning;
 use crate::upkeep::TableMap;
 use crate::wire;
-use crate::worker::{ApplyJob, Held as HeldState, Input, has_seal_to_apply};
+use crate::worker::{ApplyJob, Held as HeldState, Input, LogSize, has_seal_to_apply};
 use shard::{Broken, StateMachine};
 
 /// The reported problem of a replica that is still [`ReplicaState::Building`].
@@ -391,7 +391,7 @@ impl Replicas {
         let ready = Ready {
             replica: Box::new(replica),
             machine: Box::new(machine),
-            log_bytes: 0,
+            log_size: LogSize::default(),
             mismatch: None,
         };
         self.hands.readers.splits().add_replica(shard, &record);
@@ -695,7 +695,7 @@ fn join_worker(hands: &Hands, shard: ShardId, ready: Ready) {
     let Ready {
         mut replica,
         machine,
-        log_bytes,
+        log_size,
         mismatch,
     } = ready;
     let (workers, damage) = (&hands.workers, &hands.readers.board().damage);
@@ -711,7 +711,7 @@ fn join_worker(hands: &Hands, shard: ShardId, ready: Ready) {
         bytes: meta.bytes,
         is_retired: machine.retired().is_some(),
         is_withdrawn: damage.is_withdrawn(shard),
-        log_bytes,
+        log_size,
     };
     workers.apply(shard, ApplyJob::Open { machine });
     workers.send(

@@ -6,6 +6,7 @@ use model::{Level, NodeId, ShardId, TableId};
 use raft::{Body, Fetch, Fetched, Index, Learner, Membership, Replica, ReplicaId, Term};
 
 use super::log_budget::KeptFor;
+use super::log_size::LogSize;
 use crate::operation::Request;
 use crate::wire::PeerMessage;
 
@@ -188,7 +189,7 @@ impl Default for Room {
 }
 
 /// The size of a replica's data when it is added.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Default)]
 pub struct Held {
     pub items: u64,
     /// Bytes of keys and values in its state.
@@ -197,9 +198,9 @@ pub struct Held {
     pub is_retired: bool,
     /// Whether a check of its content has taken it out of service.
     pub is_withdrawn: bool,
-    /// The approximate size of its log in bytes. It includes applied entries, because the entries
+    /// The approximate size of its log. It includes applied entries, because the entries
     /// of earlier processes are compacted like all others.
-    pub log_bytes: u64,
+    pub log_size: LogSize,
 }
 
 /// Receives the answer to a request.

@@ -44,6 +44,8 @@ pub struct Claim {
 pub(crate) struct LogBudget {
     bytes: u64,
     least_for_snapshots: u64,
+    /// What the groups may keep without any claim.
+    usual_bytes: u64,
     /// The size of the log on disk.
     segment_bytes: u64,
     is_space_short: bool,
@@ -55,6 +57,7 @@ impl LogBudget {
         Self {
             bytes: tuning.catch_up_bytes,
             least_for_snapshots: PIN_FACTOR * tuning.group_log_bytes,
+            usual_bytes: tuning.log_budget_bytes,
             segment_bytes: 0,
             is_space_short: false,
             by_worker: BTreeMap::new(),
@@ -87,7 +90,7 @@ impl LogBudget {
     }
 
     fn limit(&self, kept_for: KeptFor) -> u64 {
-        let limit = if self.segment_bytes > self.bytes {
+        let limit = if self.segment_bytes.saturating_sub(self.usual_bytes) > self.bytes {
             self.bytes / SEGMENT_FACTOR
         } else {
             self.bytes
@@ -130,9 +133,9 @@ mod tests {
             claim(2, Snapshot, 200, 10),
         ];
         for (mib, segment_mib, is_short, expected) in [
-            (600, 600, false, &[][..]),
+            (600, 600 + 512, false, &[][..]),
             (599, 0, false, &[0]),
-            (1500, 1501, false, &[0]),
+            (1500, 1501 + 512, false, &[0]),
             (0, 0, false, &[0, 1]),
             (600, 0, true, &[0, 1, 2]),
         ] {

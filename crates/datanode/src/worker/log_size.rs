@@ -2,7 +2,9 @@
 
 use std::collections::VecDeque;
 
-use raft::{Index, Replica, Term};
+use model::ShardId;
+use raft::{Index, Term};
+use storage::log::LogReader;
 
 /// Entries are counted in stretches of about this many bytes, which is precise enough.
 const STRETCH_BYTES: u64 = 64 * 1024;
@@ -10,7 +12,7 @@ const STRETCH_BYTES: u64 = 64 * 1024;
 /// The approximate size of a group's log by position. Records the term at the end of each stretch,
 /// because a purge must contain it.
 #[derive(Debug, Default)]
-pub(super) struct LogSize {
+pub struct LogSize {
     stretches: VecDeque<Stretch>,
     /// The offset at which the log ends. Offsets count purged entries too.
     end: u64,
@@ -24,25 +26,12 @@ struct Stretch {
 }
 
 impl LogSize {
-    /// Counts the log of a restored replica: the applied entries as one stretch, the others as
-    /// another.
-    pub(super) fn of(replica: &Replica, bytes: u64) -> Self {
-        let applied = replica.applied_index();
-        let unapplied = replica.in_memory().filter(|entry| entry.index > applied);
-        let unapplied: u64 = unapplied.map(|entry| entry.size() as u64).sum();
-        let pieces = [
-            (applied, bytes.saturating_sub(unapplied)),
-            (replica.last_index(), unapplied),
-        ];
+    /// Counts what earlier processes have written.
+    pub(crate) fn of(log: &LogReader, shard: ShardId) -> Self {
         let mut size = Self::default();
-        for (last, bytes) in pieces {
-            if let Some(term) = replica
-                .term_at(last)
-                .filter(|_| bytes > 0 && last > Index(0))
-            {
-                size.append_stretch(last, term, bytes);
-            }
-        }
+        log.visit_records(shard, |index, term, bytes| {
+            size.append(Index(index), Term(term), bytes)
+        });
         size
     }
 
@@ -106,13 +95,12 @@ impl LogSize {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use bytes::Bytes;
-    use model::{NodeId, ShardId, TableId};
-    use raft::{Entry, EntryKind, HardState, Restored};
+    use std::sync::Arc;
 
-    use crate::tuning::Tuning;
-    use crate::tuning::raft_config;
+    use storage::disk::RealDisk;
+    use storage::log::{Log, LogEntry, LogOptions, Record};
+
+    use super::*;
 
     #[test]
     fn whole_stretches_up_to_the_limit_are_purgeable() {
@@ -147,38 +135,28 @@ mod tests {
     }
 
     #[test]
-    fn what_a_restarted_replica_has_applied_counts_and_can_be_purged() {
-        let entry = |index| Entry {
-            term: Term(3),
-            index: Index(index),
-            kind: EntryKind::Commands,
-            payload: Bytes::from_static(&[0; 1000]),
+    fn the_log_of_an_earlier_process_can_be_purged_in_parts() {
+        let (dir, group) = (tempfile::tempdir().unwrap(), ShardId::new(1, 0));
+        let open = || {
+            Log::open(Arc::new(RealDisk), dir.path(), LogOptions::default())
+                .unwrap()
+                .0
         };
-        // The log starts at entry 1. Entries 6 and 7 are not applied. Only they and the entry
-        // before them are in memory.
-        let restored = Restored {
-            hard_state: HardState {
-                term: Term(3),
-                vote: None,
-            },
-            entries: [5, 6, 7].map(entry).into(),
-            preceding_term: Term(3),
-            applied: Index(5),
-            applied_term: Term(3),
-            ..Restored::default()
-        };
-        let shard = ShardId {
-            table: TableId(1),
-            number: 0,
-        };
-        let config = raft_config(NodeId(1), shard, &[NodeId(1)], &Tuning::default());
-        let replica = Replica::new(config, restored).unwrap();
-        let size = LogSize::of(&replica, 100_000);
-        assert_eq!(size.bytes(), 100_000);
-        let unapplied = 2 * entry(6).size() as u64;
-        assert_eq!(
-            size.purgeable(Index(5)),
-            Some(((Index(5), Term(3)), 100_000 - unapplied))
-        );
+        let mut log = open();
+        for index in 1..=6 {
+            let entries = vec![LogEntry {
+                index,
+                term: 2 * index,
+                kind: 0,
+                payload: vec![0; 40_000].into(),
+            }];
+            log.write(&[Record::Append { group, entries }]).unwrap();
+        }
+        log.sync().unwrap();
+        drop(log);
+        let size = LogSize::of(&open().reader(), group);
+        let (last, bytes) = size.purgeable(Index(5)).unwrap();
+        assert_eq!(last, (Index(4), Term(8)));
+        assert_eq!((bytes / 1000, size.bytes() / 1000), (160, 240));
     }
 }

@@ -87,6 +87,15 @@ impl Replica {
                         read_sequence,
                     ));
                 } else if after >= self.log.purged.index {
+                    if matches!(
+                        follower.flow,
+                        Flow::Probe {
+                            is_repeat: true,
+                            ..
+                        }
+                    ) {
+                        max_bytes = max_bytes.min(MOST_REPEATED_BYTES);
+                    }
                     follower.fetching = Some(after);
                     let up_to = self.log.preceding().index;
                     self.outbox.fetch.push(Fetch {

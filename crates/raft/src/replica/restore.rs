@@ -69,6 +69,7 @@ impl Replica {
             leader_heard: 0,
             heard: silent(configurations.latest(), config.id),
         };
+        let first_needed = log.purged.index.next();
         let mut replica = Replica {
             id: config.id,
             limits,
@@ -85,7 +86,7 @@ impl Replica {
             lease_reads: 0,
             incoming: None,
             latest: Index(0),
-            first_needed: Index(1),
+            first_needed,
             fitness: Fitness::default(),
             quiesced: false,
             outbox: Outbox::default(),

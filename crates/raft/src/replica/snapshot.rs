@@ -132,7 +132,7 @@ impl Replica {
 
     /// The first entry that a member may still need, as the leader's caller has set it. It lets
     /// every replica keep these entries, because any of them may lead when that member returns.
-    /// It is 1 until a leader was heard.
+    /// It is the first entry of the log until a leader was heard.
     pub fn first_needed(&self) -> Index {
         self.first_needed
     }

@@ -233,11 +233,6 @@ impl Group {
         None
     }
 
-    /// Total size of the records that the group needs.
-    pub(super) fn bytes(&self) -> u64 {
-        self.usage.bytes()
-    }
-
     /// The oldest segment that the group needs.
     pub(super) fn oldest_segment(&self) -> Option<u64> {
         self.usage.oldest()

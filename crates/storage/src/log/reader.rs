@@ -78,6 +78,19 @@ impl LogReader {
         }
     }
 
+    /// Calls `visit` for each of a group's records of entries, in order, with the index and term of
+    /// its last entry and with its size. Reads no file.
+    pub fn visit_records(&self, group: ShardId, mut visit: impl FnMut(u64, u64, u64)) {
+        let index = self.index.read();
+        let Some(group) = index.groups.get(&group) else {
+            return;
+        };
+        for (first, extent) in group.extents_from(0) {
+            let last = first + extent.count - 1;
+            visit(last, group.term(last), u64::from(extent.place.len));
+        }
+    }
+
     /// The size of the segments in use.
     pub fn segment_bytes(&self) -> u64 {
         self.index.read().bytes_from(0)

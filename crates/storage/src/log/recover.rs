@@ -399,7 +399,6 @@ fn recovered(index: &Index, group: &Group, max_bytes: usize) -> Result<Recovered
         entries,
         preceding_term,
         last_index,
-        bytes: group.bytes(),
     })
 }
 

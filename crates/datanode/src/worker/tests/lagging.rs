@@ -116,6 +116,25 @@ fn no_log_is_kept_beyond_the_budget_or_the_size_of_the_shard_and_none_after_that
     }
 }
 
+#[test]
+fn a_member_that_is_given_up_takes_no_other_with_it() {
+    let mut harness = Harness::new(5);
+    harness.end_trace();
+    harness.set_catch_up_bytes(6 << 20);
+    harness.persist_stores(true);
+    let leader = harness.elect();
+    let away = harness.others(leader);
+    for node in away {
+        harness.cut(node);
+        write(&mut harness, leader, 4, usize::MAX);
+    }
+    let first = harness.status(leader).first_index;
+    assert_eq!(
+        away.map(|it| first <= harness.status(it).last_index + 1),
+        [false, true]
+    );
+}
+
 /// Returns the index of the snapshot that the absent follower then needs.
 fn begin_snapshot(harness: &mut Harness, leader: NodeId) -> u64 {
     write(harness, leader, 6, 1);
