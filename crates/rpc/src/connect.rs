@@ -14,6 +14,8 @@ use tonic::transport::{Channel, Endpoint, Error};
 use tower::{Service, service_fn};
 
 use crate::Timing;
+use crate::multiplexer::Multiplexer;
+use crate::operate::Operate;
 use crate::recipient::{NodeChannel, Recipient};
 
 /// For the answer to a ping. Without an answer, the connection counts as lost.
@@ -67,13 +69,16 @@ pub fn client_for(
 /// Like [`client_for`], but connects at once.
 pub(crate) async fn connected_client_for(
     node: NodeId,
+    multiplexer: &Arc<Multiplexer<Operate>>,
     network: &Arc<dyn Network>,
     address: &str,
     timing: &Timing,
 ) -> Result<Client, Error> {
     let first = connect(network, address, timing).await?;
     let recipient = recipient(node, network, endpoint(address, timing)?);
-    Ok(limited(NodeChannel::new(first, Some(recipient))))
+    let mut channel = NodeChannel::new(first, Some(recipient));
+    channel.multiplexer = Some(Arc::clone(multiplexer));
+    Ok(limited(channel))
 }
 
 /// Creates a client for whichever node answers on the channel.

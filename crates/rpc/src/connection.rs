@@ -158,7 +158,9 @@ impl Connection {
                 if let Some(node) = &local {
                     return self.carry_directly(&**node, &target, &timing).await;
                 }
-                match connected_client_for(self.node, &self.network, &target, &timing).await {
+                let (multiplexer, network) = (&self.multiplexer, &self.network);
+                match connected_client_for(self.node, multiplexer, network, &target, &timing).await
+                {
                     Ok(client) => self.carry(client).await,
                     Err(error) => Some(deepest(&error)),
                 }

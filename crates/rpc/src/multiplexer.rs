@@ -219,6 +219,13 @@ impl<P: Protocol> Multiplexer<P> {
                 .is_some_and(|since| now.saturating_duration_since(since) >= patience)
     }
 
+    /// Notes that a part of a frame has arrived. On a full link, a whole one can take seconds.
+    pub(crate) fn note_bytes(&self) {
+        if let Some(since) = &mut self.state.lock().silent_since {
+            *since = Instant::now();
+        }
+    }
+
     /// The number of operations that are queued or in flight.
     pub fn operations(&self) -> usize {
         let state = self.state.lock();

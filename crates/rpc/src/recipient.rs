@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures::future::BoxFuture;
+use http_body_util::BodyExt as _;
 use model::NodeId;
 use parking_lot::Mutex;
 use tonic::Status;
@@ -19,6 +20,9 @@ use tonic::codegen::http::{Request, Response};
 use tonic::service::Interceptor;
 use tonic::transport::{Channel, Error};
 use tower::{Service, ServiceExt as _};
+
+use crate::multiplexer::Multiplexer;
+use crate::operate::Operate;
 
 const HEADER: &str = "minidynamo-node";
 
@@ -51,6 +55,8 @@ pub struct NodeChannel {
     current: Arc<Mutex<Channel>>,
     /// `None` if any node may answer.
     recipient: Option<Arc<Recipient>>,
+    /// Learns when bytes of the answers to operations arrive.
+    pub(crate) multiplexer: Option<Arc<Multiplexer<Operate>>>,
 }
 
 pub(crate) struct Recipient {
@@ -70,6 +76,7 @@ impl NodeChannel {
         Self {
             current: Arc::new(Mutex::new(first)),
             recipient: recipient.map(Arc::new),
+            multiplexer: None,
         }
     }
 }
@@ -85,7 +92,12 @@ impl Service<Request<Body>> for NodeChannel {
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        let Self { current, recipient } = self.clone();
+        let Self {
+            current,
+            recipient,
+            multiplexer,
+        } = self.clone();
+        let multiplexer = multiplexer.filter(|_| request.uri().path().ends_with("/Operate"));
         if let Some(Recipient { node, .. }) = recipient.as_deref() {
             request.headers_mut().insert(HEADER, node.0.into());
         }
@@ -97,7 +109,14 @@ impl Service<Request<Body>> for NodeChannel {
             {
                 *current.lock() = (recipient.new_channel)();
             }
-            Ok(response)
+            let Some(multiplexer) = multiplexer else {
+                return Ok(response);
+            };
+            let note = move |frame| {
+                multiplexer.note_bytes();
+                frame
+            };
+            Ok(response.map(|body| Body::new(body.map_frame(note))))
         })
     }
 }

@@ -941,6 +941,12 @@ catalogue! {
         needs: "a leader whose disk hangs",
         caught_by: Test("router"),
     }
+    OldDataTakenEarly "old-data-taken-early" {
+        mistake: "An eventual read takes old data while a distant or busy replica still answers.",
+        violates: "a client reads its own writes",
+        needs: "regions, and one cut link",
+        caught_by: Test("router"),
+    }
     OwnWritesForgotten "own-writes-forgotten" {
         mistake: "A router does not remember what it has written.",
         violates: "a client reads its own writes through its router",
@@ -2944,6 +2950,12 @@ catalogue! {
         violates: "a light client stays quick beside a flood",
         needs: "a flood that fills the window",
         caught_by: Ci("neighbours", "light-stays-quick"),
+    }
+    BegunRequestDropped "begun-request-dropped" {
+        mistake: "A request whose input has ended is refused although it has had a turn.",
+        violates: "nothing that has begun is dropped",
+        needs: "a batch in a long queue, whose client closes its side",
+        caught_by: Test("environment"),
     }
     BackgroundStarves "background-starves" {
         mistake: "Background work runs only while there are no clients.",

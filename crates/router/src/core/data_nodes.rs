@@ -24,8 +24,7 @@
 //! # Caveats
 //!
 //! The router does not cancel an attempt that takes too long. It asks the next replica as well and
-//! uses the first answer. Under overload this can double the load, which is why the timeout doubles
-//! too.
+//! uses the first answer. Under overload this would multiply the load, so [`repeats`] has a budget.
 
 pub(crate) mod changes;
 pub(crate) mod choice;
@@ -34,6 +33,7 @@ mod detour;
 pub(crate) mod first;
 pub(crate) mod leaders;
 pub(crate) mod policy;
+mod repeats;
 pub(crate) mod replicas;
 pub(crate) mod run;
 pub(crate) mod written;
@@ -55,6 +55,7 @@ pub(crate) struct DataNodes {
     pub(crate) pool: ConnectionPool,
     pub(crate) leaders: Leaders,
     written: written::Written,
+    repeats: repeats::Repeats,
     /// The shards whose consistent reads go straight to the leader for a while.
     direct_until: Mutex<Recent<ShardId, Instant>>,
     watches: changes::Watches,
@@ -69,6 +70,7 @@ impl DataNodes {
             pool,
             leaders: Leaders::default(),
             written: written::Written::default(),
+            repeats: repeats::Repeats::new(timing.attempt_timeout),
             direct_until: Mutex::new(Recent::new(4096)),
             watches: changes::Watches::default(),
             scheduler,

@@ -1,9 +1,11 @@
 //! Sends operations to the shards of a table whose record the caller has.
 
 use std::borrow::Cow;
+use std::time::Duration;
 
 use api::{Error, Reason};
 use futures::future::select_ok;
+use model::limits::MAX_DATA_DEADLINE_MILLIS;
 use model::split::Fate;
 use model::{
     Consistency, Features, Operation, Progress, Read, Response, ShardId, Table, TableState,
@@ -42,6 +44,36 @@ pub(crate) fn progress_in(response: Response) -> Result<(Features, Progress), Er
         Ok((schema, progress)) => Ok((schema.features, progress)),
         Err(Response::Progress(None)) => Ok(Default::default()),
         Err(_) => Err(unexpected_response("read of a shard's progress")),
+    }
+}
+
+fn request_to(
+    table: &Table,
+    number: u32,
+    operation: Operation,
+    deadline: Instant,
+) -> Result<Request<'_>, Error> {
+    let unlisted = || moved(table, number).unwrap_or_else(gone);
+    let placed = table.shard(number).ok_or_else(unlisted)?;
+    let shard = ShardId {
+        table: table.id,
+        number,
+    };
+    Ok(Request {
+        shard,
+        replicas: &placed.nodes,
+        operation,
+        deadline,
+        needs: Needs::AllWrites,
+        split: AfterSplit::default(),
+    })
+}
+
+fn response_at(end: End) -> Result<Response, Error> {
+    match end {
+        End::Answer(Ok(Response::Refused(refusal))) => Err(refusal.into()),
+        End::Answer(answer) => answer,
+        End::Restart => Err(gone()),
     }
 }
 
@@ -113,29 +145,23 @@ impl Admin {
         operation: Operation,
         deadline: Instant,
     ) -> Result<Response, Error> {
-        let unlisted = || moved(table, number).unwrap_or_else(gone);
-        let placed = table.shard(number).ok_or_else(unlisted)?;
-        let shard = ShardId {
-            table: table.id,
-            number,
-        };
-        let request = Request {
-            shard,
-            replicas: &placed.nodes,
-            operation,
-            deadline,
-            needs: Needs::AllWrites,
-            split: AfterSplit::default(),
-        };
-        match self
-            .data_nodes
-            .run(request, || self.reread(table, number, deadline))
-            .await
-        {
-            End::Answer(Ok(Response::Refused(refusal))) => Err(refusal.into()),
-            End::Answer(answer) => answer,
-            End::Restart => Err(gone()),
-        }
+        let request = request_to(table, number, operation, deadline)?;
+        let reread = || self.reread(table, number, deadline);
+        response_at(self.data_nodes.run(request, reread).await)
+    }
+
+    /// The same for background work that sends or fetches many bytes. It waits for an open attempt as
+    /// long as data nodes allow.
+    pub(crate) async fn send_bulk(
+        &self,
+        table: &Table,
+        number: u32,
+        operation: Operation,
+    ) -> Result<Response, Error> {
+        let deadline = Instant::now() + Duration::from_millis(MAX_DATA_DEADLINE_MILLIS);
+        let request = request_to(table, number, operation, deadline)?;
+        let reread = || self.reread(table, number, deadline);
+        response_at(self.data_nodes.run_bulk(request, reread).await)
     }
 
     /// Reads the table's record again, because no replica knows this shard.

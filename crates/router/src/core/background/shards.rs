@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use environment::{Priority, Slice};
 use futures::{StreamExt as _, stream};
-use model::{Command, Operation, Response, Table, TableId, TableState};
+use model::{Command, Operation, Read, Response, Table, TableId, TableState, Upkeep};
 use tokio::time::Instant;
 
 use super::Error;
@@ -13,7 +13,7 @@ use crate::core::admin::Admin;
 use crate::core::admin::shards::gone;
 use crate::core::directory::TableEntry;
 
-/// The time limit of one request.
+/// The time limit of one small request.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// How many shards are asked at a time.
 pub(crate) const AT_ONCE: usize = 32;
@@ -39,6 +39,15 @@ pub(crate) fn current(admin: &Admin, table: TableId) -> Result<Arc<TableEntry>, 
     Ok(entry.ok_or_else(gone)?)
 }
 
+/// Whether the operation carries items, so that an early repeat would make a slow link slower.
+fn is_bulk(operation: &Operation) -> bool {
+    let has_items = |it: &Upkeep| matches!(it, Upkeep::Load { writes, .. } if !writes.is_empty());
+    match operation {
+        Operation::Read(read) => matches!(read, Read::Scan { .. } | Read::ChangeLog { .. }),
+        Operation::Command(command) => matches!(&**command, Command::Upkeep(it) if has_items(it)),
+    }
+}
+
 /// A shard that has split fails, and the caller tries again with the shards that are listed then.
 pub(crate) async fn send(
     admin: &Admin,
@@ -47,7 +56,11 @@ pub(crate) async fn send(
     operation: Operation,
 ) -> Result<Response, Error> {
     let entry = current(admin, table)?;
-    let response = admin.send(&entry.value, shard, operation, soon()).await;
+    let response = if is_bulk(&operation) {
+        admin.send_bulk(&entry.value, shard, operation).await
+    } else {
+        admin.send(&entry.value, shard, operation, soon()).await
+    };
     response.map_err(|error| {
         Error::Delayed(match error.moved_at() {
             Some(_) => format!("shard {shard} has split, and its children are not listed yet"),

@@ -118,6 +118,7 @@ impl DataNodes {
             backoff: ROUND_BACKOFF,
             unreachable_patience: self.timing.unreachable_patience,
             may_take_long: may_take_long(operation),
+            is_bulk: false,
         }
     }
 

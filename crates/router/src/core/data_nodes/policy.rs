@@ -20,6 +20,11 @@
 //!
 //! So an eventual read returns old data only if no replica that can answer has newer data.
 //!
+//! While a replica is [known to work](super::repeats) on an attempt, it gets no second one, and another
+//! replica gets one only for a token. The request then lasts until its deadline, where a read fails
+//! with `OVERLOADED`. An eventual read is never sent to a replica that owes its answer. Other
+//! operations are, because a follower may have passed the first attempt to a former leader.
+//!
 //! A search may take seconds, while a replica builds its codes. So the router waits for it until the
 //! deadline, and sends no second one to a replica that has not answered.
 //!
@@ -101,6 +106,17 @@ pub(crate) struct Limits {
     pub(crate) unreachable_patience: Duration,
     /// A healthy replica may work on the request for seconds.
     pub(crate) may_take_long: bool,
+    /// Background work with many bytes. Each repeat doubles the timeout. After the first timeout,
+    /// the request lasts only while an attempt is open.
+    pub(crate) is_bulk: bool,
+}
+
+/// An attempt that has not ended.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Owed {
+    pub(super) node: NodeId,
+    pub(super) waited: Duration,
+    pub(super) timeout: Duration,
 }
 
 impl Limits {
@@ -116,9 +132,21 @@ struct Candidate {
     node: NodeId,
     /// The connection has ended, or the node has not answered anything lately.
     suspect: bool,
-    /// It has not answered since it was last asked.
-    owes_answer: bool,
+    distance: Duration,
+    /// When it was last asked and with which timeout, unless it has answered since.
+    owes_answer: Option<(Duration, Duration)>,
+    /// It is known to work on that attempt.
+    is_working: bool,
     verdict: Option<Verdict>,
+}
+
+/// Whether the request may be repeated while a replica works on it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Token {
+    Unasked,
+    /// It lasts until an attempt times out, because a refused one has caused little work.
+    Held,
+    Denied,
 }
 
 /// The state of a replica in the current round.
@@ -152,6 +180,8 @@ pub(crate) enum Event {
     Ended(NodeId, Outcome),
     /// The time of the last step's timer has come.
     TimeUp,
+    /// Whether the budget has given a token.
+    Token(bool),
     /// The table's record was read again and is unchanged.
     SameTable,
     /// The table's record was read again. Callers now get this error.
@@ -169,6 +199,8 @@ pub(crate) enum Step {
     SendEvenIfBehind(NodeId, Duration),
     /// Report [`Event::TimeUp`] at this time. Running attempts may end earlier.
     Wait(Duration),
+    /// Ask the budget for a token, and report [`Event::Token`].
+    TakeToken,
     /// Read the table's record again.
     ReadTable,
     /// Answer the caller.
@@ -202,6 +234,7 @@ pub(crate) struct Policy {
     /// Number of attempts that timed out. Each full round of them doubles the timeout.
     silent: u32,
     rounds: u32,
+    token: Token,
     /// When the last step's timer ends.
     wake_at: Duration,
     /// The last refusal, to be returned at the deadline.
@@ -221,7 +254,9 @@ impl Policy {
         let candidate = |(node, suspect)| Candidate {
             node,
             suspect,
-            owes_answer: false,
+            distance: Duration::ZERO,
+            owes_answer: None,
+            is_working: false,
             verdict: None,
         };
         Self {
@@ -238,6 +273,7 @@ impl Policy {
             takes_old: false,
             silent: 0,
             rounds: 0,
+            token: Token::Unasked,
             wake_at: Duration::ZERO,
             last: None,
             unreadable: None,
@@ -257,6 +293,36 @@ impl Policy {
         self.detour = follower;
     }
 
+    /// In the order of the replicas. Must be called before the first step.
+    pub(super) fn set_distances(&mut self, distances: impl IntoIterator<Item = Duration>) {
+        for (candidate, distance) in self.candidates.iter_mut().zip(distances) {
+            candidate.distance = distance;
+        }
+    }
+
+    /// Learns which replicas work on their attempts. Call it before each [`Event::TimeUp`].
+    pub(super) fn observe(&mut self, now: Duration, mut is_working: impl FnMut(Owed) -> bool) {
+        for it in &mut self.candidates {
+            it.is_working = it.owes_answer.is_some_and(|(asked, timeout)| {
+                let (node, waited) = (it.node, now.saturating_sub(asked));
+                is_working(Owed {
+                    node,
+                    waited,
+                    timeout,
+                })
+            });
+        }
+    }
+
+    pub(super) fn is_worked_on(&self) -> bool {
+        self.candidates.iter().any(|it| it.is_working)
+    }
+
+    /// Whether this node has a repeat that has cost a token, and whose timeout has not passed.
+    pub(super) fn has_paid_for(&self, node: NodeId) -> bool {
+        self.token == Token::Held && self.current == Some(node)
+    }
+
     pub(crate) fn step(&mut self, now: Duration, event: Event) -> Step {
         match event {
             Event::Begin | Event::SameTable => {}
@@ -265,13 +331,18 @@ impl Policy {
                 if let Some(finish) = self.ended(node, outcome) {
                     return finish;
                 }
-                if !was_current && now < self.limits.deadline {
+                if !was_current && self.token != Token::Denied && now < self.limits.deadline {
                     // Another attempt than the current one has failed, or one failed during a
                     // pause: continue waiting.
                     return Step::Wait(self.wake_at);
                 }
             }
             Event::TimeUp => self.time_up(),
+            Event::Token(true) => self.token = Token::Held,
+            Event::Token(false) => {
+                self.token = Token::Denied;
+                return self.wait(now + self.limits.attempt_timeout / 2);
+            }
             Event::TableGone(error) => return self.refuse(error),
             Event::TableReplaced if self.may_be_applied() => {
                 return self.refuse(Error::new(
@@ -292,7 +363,7 @@ impl Policy {
             self.current = None;
         }
         self.outstanding = self.outstanding.saturating_sub(1);
-        self.set_owes_answer(node, false);
+        self.set_owes_answer(node, None);
         let verdict = match outcome {
             Outcome::NotSent(NotSent::Unreachable | NotSent::TooLate) => Verdict::OutOfReach,
             Outcome::NotSent(NotSent::Overloaded) => {
@@ -394,22 +465,34 @@ impl Policy {
             // The attempt is still outstanding: a late answer counts.
             self.set_verdict(node, Verdict::OutOfReach);
             self.silent += 1;
+            self.token = Token::Unasked;
         }
     }
 
+    fn wait(&mut self, until: Duration) -> Step {
+        self.wake_at = until.min(self.limits.deadline);
+        Step::Wait(self.wake_at)
+    }
+
     fn next(&mut self, now: Duration) -> Step {
+        if self.token == Token::Denied {
+            self.token = Token::Unasked;
+        }
         if self.round_is_over() {
             if let Some(step) = self.judge(now) {
                 return step;
             }
             self.rounds += 1;
             self.takes_old = false;
-            for candidate in &mut self.candidates {
-                let is_working = self.limits.may_take_long && candidate.owes_answer;
-                candidate.verdict = is_working.then_some(Verdict::Asked);
+            let asks_once = self.limits.may_take_long || self.kind == Kind::EventualRead;
+            for it in &mut self.candidates {
+                let is_awaited = it.is_working || (asks_once && it.owes_answer.is_some());
+                it.verdict = is_awaited.then_some(Verdict::Asked);
             }
-            self.wake_at = (now + self.backoff()).min(self.limits.deadline);
-            return Step::Wait(self.wake_at);
+            return self.wait(now + self.backoff());
+        }
+        if self.is_worked_on() && self.token != Token::Held {
+            return Step::TakeToken;
         }
         let untried = |c: &&mut Candidate| c.verdict.is_none();
         let hinted = self.hint.take();
@@ -434,14 +517,33 @@ impl Policy {
         self.set_verdict(node, Verdict::Asked);
         self.current = Some(node);
         self.outstanding += 1;
-        self.set_owes_answer(node, true);
         let mut patience = self.patience();
         if suspect && self.kind == Kind::EventualRead {
             // It is only asked because the others could not answer. If it is reachable, it answers
             // quickly.
             patience /= 4;
         }
+        if self.kind == Kind::EventualRead {
+            // The limits include the distance of the first replica.
+            let distance = |it: Option<&Candidate>| it.map_or(Duration::ZERO, |it| it.distance);
+            let asked = self.candidates.iter().find(|it| it.node == node);
+            patience += distance(asked).saturating_sub(distance(self.candidates.first()));
+        }
         self.wake_at = self.limits.next_attempt(now, patience);
+        self.set_owes_answer(node, Some((now, self.wake_at.saturating_sub(now))));
+    }
+
+    /// Whether an open attempt may still bring current data. A distant replica is silent for some
+    /// round trips after one lost packet. Half of the request's time remains for old data.
+    fn expects_answer(&self, now: Duration) -> bool {
+        let is_recent = |(asked, _)| now < asked + self.limits.unreachable_patience;
+        let is_expected = |it: &Candidate| {
+            let seems_alive = it.is_working || !(it.suspect || it.distance.is_zero());
+            seems_alive && it.owes_answer.is_some_and(is_recent)
+        };
+        now < self.limits.deadline / 2
+            && self.candidates.iter().any(is_expected)
+            && !mutant!(OldDataTakenEarly)
     }
 
     /// The replica with the newest data among those that are behind.
@@ -484,11 +586,17 @@ impl Policy {
         if !some(Verdict::Overloaded)
             && let Some(node) = self.least_outdated()
         {
+            if self.expects_answer(now) {
+                return Some(self.wait(now + self.limits.attempt_timeout / 4));
+            }
             self.takes_old = true;
             self.ask(now, node, false);
             return Some(Step::SendEvenIfBehind(node, self.wake_at));
         }
-        let is_working = self.limits.may_take_long && self.outstanding > 0;
+        if self.limits.is_bulk && self.outstanding == 0 && now >= self.limits.attempt_timeout {
+            return Some(self.deadline_passed());
+        }
+        let is_working = self.is_worked_on() || (self.limits.may_take_long && self.outstanding > 0);
         if is_working || self.may_be_applied() || some(Verdict::NoLeader) || some(Verdict::Unknown)
         {
             return None;
@@ -561,6 +669,7 @@ impl Policy {
             )));
         }
         let error = match self.last.take() {
+            _ if self.is_worked_on() => overloaded(),
             Some(error)
                 if matches!(
                     error.reason,
@@ -598,15 +707,21 @@ impl Policy {
         }
     }
 
-    fn set_owes_answer(&mut self, node: NodeId, owes: bool) {
+    fn set_owes_answer(&mut self, node: NodeId, owes: Option<(Duration, Duration)>) {
         if let Some(candidate) = self.candidates.iter_mut().find(|c| c.node == node) {
             candidate.owes_answer = owes;
+            candidate.is_working = false;
         }
     }
 
     fn patience(&self) -> Duration {
         // The timeout stays the same for a whole round: all replicas but the last may be paused.
         let rounds = self.silent / (self.candidates.len() as u32).max(1);
+        let rounds = if self.limits.is_bulk {
+            self.silent
+        } else {
+            rounds
+        };
         self.limits.attempt_timeout * 2u32.saturating_pow(rounds.min(6))
     }
 

@@ -27,6 +27,7 @@ fn limits() -> Limits {
         backoff: (millis(10), millis(200)),
         unreachable_patience: millis(1000),
         may_take_long: false,
+        is_bulk: false,
     }
 }
 
@@ -100,6 +101,19 @@ impl Script {
 
     fn time_up(self) -> Self {
         self.event(Event::TimeUp)
+    }
+
+    /// The timer ends while these nodes are known to work.
+    fn busy(mut self, nodes: &[NodeId]) -> Self {
+        self.policy
+            .observe(millis(self.now), |it| nodes.contains(&it.node));
+        self.time_up()
+    }
+
+    #[track_caller]
+    fn token(self, is_given: bool) -> Self {
+        assert_eq!(self.step, Step::TakeToken);
+        self.event(Event::Token(is_given))
     }
 
     /// Expects that the operation is sent to this node, with this time limit for its answer.
@@ -705,6 +719,7 @@ mod properties {
                         script.at(until.as_millis() as u64).time_up()
                     }
                     Step::SendEvenIfBehind(..) => panic!("for a write"),
+                    Step::TakeToken => panic!("no replica is known to work"),
                     Step::ReadTable => script.event(Event::SameTable),
                     Step::Restart => panic!("nobody has replaced the table"),
                     Step::Finish(answer) => {
@@ -727,6 +742,8 @@ fn the_mutants_are_noticed() {
     assert!(is_noticed(Mutant("SilenceIsAbsence"), test));
     let test = a_write_that_still_waits_for_an_answer_is_unknown_at_the_deadline;
     assert!(is_noticed(Mutant("RouterDenies"), test));
+    let test = old_data_waits_a_while_for_a_distant_or_busy_replica;
+    assert!(is_noticed(Mutant("OldDataTakenEarly"), test));
     let test = a_child_does_not_deny_what_its_parent_may_have_applied;
     assert!(is_noticed(Mutant("MovedForgetsAttempt"), test));
 }
@@ -848,4 +865,56 @@ fn an_overloaded_follower_that_was_only_near_does_not_end_a_read() {
     at_leader
         .says(B, Reason::Overloaded)
         .fails(Reason::Overloaded);
+}
+
+#[test]
+fn beside_a_working_replica_a_repeat_needs_a_token_until_that_fails_or_falls_silent() {
+    for (kind, at_deadline) in [
+        (EventualRead, Reason::Overloaded),
+        (ConsistentRead, Reason::Overloaded),
+        (Write, Reason::OutcomeUnknown),
+    ] {
+        let denied = || begin(kind).at(1000).busy(&[A]).token(false).waits(1500);
+        denied().at(1100).lost(A).sends(B, 2100);
+        denied().at(1500).busy(&[]).sends(B, 2500);
+        denied().at(5000).busy(&[A]).fails(at_deadline);
+        let paid = denied().at(1500).busy(&[A]).token(true).sends(B, 2500);
+        let paid = paid.unreachable(B).sends(C, 2500);
+        assert!(paid.policy.has_paid_for(C) && !paid.policy.has_paid_for(A));
+        let late = paid.at(2500).busy(&[A]).waits(2510);
+        assert!(!late.policy.has_paid_for(C));
+        late.at(2510).busy(&[A]).token(true).sends(B, 3510);
+    }
+}
+
+#[test]
+fn an_eventual_read_is_not_sent_to_a_replica_that_owes_its_answer() {
+    let script = begin(EventualRead).at(1000).time_up().lost(B).lost(C);
+    script.waits(1010).at(1010).time_up().sends(B, 2010);
+}
+
+#[test]
+fn old_data_waits_a_while_for_a_distant_or_busy_replica() {
+    for (distance, busy) in [(150, &[][..]), (0, &[C][..])] {
+        let mut script = begin(EventualRead);
+        script.policy.limits.attempt_timeout = millis(100);
+        script.policy.set_distances([0, 0, distance].map(millis));
+        let timeout = 100 + distance;
+        let script = script.has_old_data(A, 7).unreachable(B).sends(C, timeout);
+        let script = script.at(timeout).busy(busy).waits(timeout + 25);
+        script.at(1000).busy(busy).takes_old_data_of(A, 1100);
+    }
+}
+
+#[test]
+fn bulk_work_doubles_each_timeout_and_lasts_only_while_an_attempt_is_open() {
+    let repeated = || {
+        let mut script = begin(Write);
+        script.policy.limits.is_bulk = true;
+        let script = script.at(1000).time_up().sends(B, 3000);
+        script.says(B, Reason::NoLeader)
+    };
+    repeated().unreachable(C).waits(1010).succeeds(A).done();
+    let refused = repeated().says(A, Reason::NoLeader);
+    refused.unreachable(C).fails(Reason::NoLeader);
 }

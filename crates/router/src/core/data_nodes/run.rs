@@ -13,8 +13,11 @@ use tokio::time::{Instant, sleep_until};
 use super::DataNodes;
 use super::choice::Needs;
 use super::first::{Attempt, Begun, First, command_bytes};
-use super::policy::{AfterSplit, Event, Kind, Limits, Policy, Step};
-use rpc::{Answer, Outcome};
+use super::policy::{AfterSplit, Event, Kind, Limits, Owed, Policy, Step};
+use rpc::{Answer, Outcome, Standing};
+
+/// An attempt of bulk work gets so many times the usual timeout.
+const BULK_FACTOR: u32 = 10;
 
 #[derive(Debug)]
 pub(crate) struct Request<'a> {
@@ -100,7 +103,34 @@ impl DataNodes {
     where
         F: Future<Output = Reread>,
     {
-        let (start, order, bytes, mut first) = if let Some(begun) = begun {
+        let adjust = |limits| Limits {
+            unreachable_patience,
+            ..limits
+        };
+        self.drive(adjust, begun, request, reread).await
+    }
+
+    /// Like [`Self::run`], for [bulk work](Limits::is_bulk).
+    pub(crate) async fn run_bulk<F>(&self, request: Request<'_>, reread: impl Fn() -> F) -> End
+    where
+        F: Future<Output = Reread>,
+    {
+        let adjust = |limits: Limits| Limits {
+            attempt_timeout: BULK_FACTOR * limits.attempt_timeout,
+            is_bulk: true,
+            ..limits
+        };
+        Box::pin(self.drive(adjust, None, request, reread)).await
+    }
+
+    /// Returns when the request has begun, its policy, and its first attempt if there is one.
+    fn prepare(
+        &self,
+        adjust: impl FnOnce(Limits) -> Limits,
+        begun: Option<Box<Begun>>,
+        request: &Request<'_>,
+    ) -> (Instant, Policy, Option<Attempt>) {
+        let (start, order, bytes, first) = if let Some(begun) = begun {
             (begun.at, begun.order, begun.bytes, Some(begun.attempt))
         } else {
             let now = Instant::now();
@@ -113,16 +143,28 @@ impl DataNodes {
             (now, order, command_bytes(&request.operation), None)
         };
         let time = request.deadline.saturating_duration_since(start);
-        let limits = Limits {
-            unreachable_patience,
-            ..self.limits(&order, (&request.operation, bytes), time)
-        };
+        let limits = adjust(self.limits(&order, (&request.operation, bytes), time));
         let replicas = order.iter().map(|it| (it.node, it.is_suspect));
         let mut policy = Policy::new(request.kind(), limits, replicas);
         policy.continue_after(request.split);
+        policy.set_distances(order.iter().map(Standing::distance));
         if first.is_some() && request.kind() == Kind::ConsistentRead {
             policy.set_detour(self.end_detour(request.shard, &order));
         }
+        (start, policy, first)
+    }
+
+    async fn drive<F>(
+        &self,
+        adjust: impl FnOnce(Limits) -> Limits,
+        begun: Option<Box<Begun>>,
+        request: Request<'_>,
+        reread: impl Fn() -> F,
+    ) -> End
+    where
+        F: Future<Output = Reread>,
+    {
+        let (start, mut policy, mut first) = self.prepare(adjust, begun, &request);
         let mut attempts = FuturesUnordered::new();
         let alarm = sleep_until(start);
         tokio::pin!(alarm);
@@ -136,10 +178,20 @@ impl DataNodes {
             } else {
                 start.elapsed()
             };
+            let is_paid = matches!(event, Event::Ended(node, _) if policy.has_paid_for(node));
             let step = policy.step(now, event);
             let even_if_behind = matches!(step, Step::SendEvenIfBehind(..));
             match step {
-                Step::Finish(answer) => return End::Answer(answer),
+                Step::Finish(answer) => {
+                    if is_paid && answer.is_ok() {
+                        self.repeats.give_back(command_bytes(&request.operation));
+                    }
+                    return End::Answer(answer);
+                }
+                Step::TakeToken => {
+                    event = Event::Token(self.take_token(&request));
+                    continue;
+                }
                 Step::Restart => return End::Restart,
                 Step::ReadTable => {
                     event = match reread().await {
@@ -173,13 +225,28 @@ impl DataNodes {
                     Event::Ended(node, outcome)
                 }
                 () = &mut alarm => {
-                    if let Some(silent) = asked.take() {
+                    policy.observe(start.elapsed(), |it| self.is_working(request.kind(), it));
+                    if let Some(silent) = asked.take_if(|_| !policy.is_worked_on()) {
                         self.leaders.forget(request.shard, silent);
                     }
                     Event::TimeUp
                 }
             };
         }
+    }
+
+    fn is_working(&self, kind: Kind, owed: Owed) -> bool {
+        // Not the whole timeout, because the silence begins only when the attempt is sent.
+        !self.pool.is_suspect(owed.node, owed.timeout * 3 / 4) && self.repeats.is_queued(kind, owed)
+    }
+
+    /// If reads have used up the budget, further requests should wait in the router.
+    fn take_token(&self, request: &Request<'_>) -> bool {
+        let is_taken = self.repeats.take(command_bytes(&request.operation));
+        if !is_taken && request.kind() != Kind::Write {
+            self.scheduler.note_delay();
+        }
+        is_taken
     }
 
     fn submit(&self, node: NodeId, request: &Request<'_>, even_if_behind: bool) -> Attempt {
@@ -222,6 +289,7 @@ impl DataNodes {
         answer: &Answer,
     ) {
         self.scheduler.hear_answer(answer.demand);
+        self.repeats.note_success(node, operation.into(), sent);
         if let Some(leader) = answer.leader.filter(|leader| replicas.contains(leader)) {
             self.leaders.remember(shard, leader);
         }
@@ -232,3 +300,7 @@ impl DataNodes {
         }
     }
 }
+
+#[cfg(test)]
+#[path = "run_tests.rs"]
+mod tests;

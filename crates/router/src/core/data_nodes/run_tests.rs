@@ -1,0 +1,134 @@
+//! Many requests to three nodes that are slow or stuck, in paused time.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+
+use api::convert::result_message;
+use environment::{Environment, Scheduler};
+use futures::future::join_all;
+use model::{Command, Consistency, IndexWrite, Key, Read, Upkeep};
+use parking_lot::Mutex;
+use rpc::ConnectionPool;
+use rpc::local::{Answers, LocalNode, LocalNodes, Operations};
+
+use super::*;
+use crate::core::options::Timing;
+
+const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+const MILLI: Duration = Duration::from_millis(1);
+
+/// How long a node needs for the operation with this number. `None`: it never answers.
+type Speed = fn(NodeId, u64) -> Option<Duration>;
+
+/// Executes one operation after the other, and counts them.
+struct Node(NodeId, Speed, Arc<AtomicU32>);
+
+impl LocalNode for Node {
+    fn operate(&self, answers: Answers) -> Operations {
+        let (node, speed, received) = (self.0, self.1, Arc::clone(&self.2));
+        let (answers, busy_until) = (Arc::new(answers), Mutex::new(Instant::now()));
+        Arc::new(move |frame| {
+            for number in frame.operations.iter().map(|it| it.correlation) {
+                received.fetch_add(1, Relaxed);
+                let Some(time) = speed(node, number) else {
+                    continue;
+                };
+                let end = Instant::now().max(*busy_until.lock()) + time;
+                *busy_until.lock() = end;
+                let answers = Arc::clone(&answers);
+                tokio::spawn(async move {
+                    sleep_until(end).await;
+                    answers(result_message(number, None, Ok(Response::Item(None))));
+                });
+            }
+        })
+    }
+
+    fn raft(&self, _: internal::PeerFrame) {}
+}
+
+/// Each client sends the operation 20 times. Returns the number of repeats, and the longest request.
+async fn load(speed: Speed, clients: u32, operation: Operation) -> (u32, Duration) {
+    let (local, received) = (LocalNodes::default(), Arc::<AtomicU32>::default());
+    let node = |it| Arc::new(Node(it, speed, Arc::clone(&received)));
+    let _offers = NODES.map(|it| local.offer(it, "here:1".to_owned(), node(it)));
+    let pool = ConnectionPool::new(Environment::default().network, rpc::Timing::default());
+    let pool = pool.with_local(local);
+    pool.set_members(NODES.into_iter().map(|it| (it, "here:1")));
+    while !(pool.standings(&NODES, Instant::now(), Duration::MAX)).all(|it| it.is_local) {
+        tokio::task::yield_now().await;
+    }
+    let nodes = DataNodes::new(pool, Scheduler::default(), &Timing::default());
+    let client = async |_| {
+        let mut longest = Duration::ZERO;
+        for _ in 0..20 {
+            let begun = Instant::now();
+            let request = Request {
+                shard: ShardId::new(1, 0),
+                replicas: &NODES,
+                operation: operation.clone(),
+                needs: Needs::AllWrites,
+                deadline: begun + Duration::from_mins(1),
+                split: AfterSplit::default(),
+            };
+            let end = if command_bytes(&operation) > 100_000 {
+                nodes.run_bulk(request, async || Reread::Same).await
+            } else {
+                nodes.run(request, async || Reread::Same).await
+            };
+            assert!(matches!(end, End::Answer(Ok(_))), "{end:?}");
+            longest = longest.max(begun.elapsed());
+        }
+        longest
+    };
+    let longest = join_all((0..clients).map(client)).await.into_iter().max();
+    (received.load(Relaxed) - 20 * clients, longest.unwrap())
+}
+
+fn get(consistency: Consistency) -> Operation {
+    let key = Key::new("key".into()).unwrap();
+    Operation::Read(Read::Get { key, consistency })
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_nodes_get_few_repeats() {
+    for operation in [
+        get(Consistency::Eventual),
+        get(Consistency::Strong),
+        Command::Seal.into(),
+    ] {
+        let (repeats, _) = load(|_, _| Some(20 * MILLI), 200, operation.clone()).await;
+        assert!(repeats < 1200, "{repeats} for 4000 of {operation:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_paused_node_or_a_hung_disk_costs_a_read_one_timeout() {
+    let paused: Speed = |node, _| (node != NODES[0]).then_some(Duration::ZERO);
+    let hung: Speed = |node, number| (node != NODES[0] || number % 4 == 0).then_some(MILLI);
+    for (speed, clients) in [(paused, 600), (hung, 100)] {
+        for (consistency, limit) in [(Consistency::Eventual, 200), (Consistency::Strong, 600)] {
+            let (_, longest) = load(speed, clients, get(consistency)).await;
+            assert!(longest <= limit * MILLI, "{longest:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_load_is_rarely_repeated_although_its_queue_is_longer_than_its_timeout() {
+    let writes = vec![IndexWrite {
+        position: 1,
+        key: Key::new("key".into()).unwrap(),
+        entry: vec![1; 256 << 10].into(),
+    }];
+    let command = Command::from(Upkeep::Load {
+        source: 0,
+        writes,
+        last: 1,
+    });
+    let (repeats, longest) = load(|_, _| Some(400 * MILLI), 90, command.into()).await;
+    assert!(
+        repeats < 180 && longest > 10_000 * MILLI,
+        "{repeats} for 1800, {longest:?}"
+    );
+}
