@@ -43,7 +43,9 @@ pub use network::{
     Connection, Incoming, Listen, Network, Protection, Socket, Stream, Tcp, UntilStopped, look_up,
 };
 pub use offload::{Offload, Panicked};
-pub use scheduler::{Cost, Counts, Demand, Flow, Lane, Limits, Priority, Scheduler, Slice, Turn};
+pub use scheduler::{
+    Applicant, Cost, Counts, Demand, Flow, Lane, Limits, Priority, Scheduler, Slice, Turn,
+};
 pub use stint::give_way;
 pub use system::{boot_id, is_taken, sysctl};
 pub use threads::{Running, Stage, Step, SystemThreads, Threads, Wait};

@@ -1,6 +1,7 @@
 //! Network connections between processes.
 
 mod connections;
+mod input;
 mod lingering;
 mod names;
 mod tcp;
@@ -63,6 +64,8 @@ pub struct Socket {
     connection: Arc<Connection>,
     /// Set for a connection that this process has accepted.
     accepted: Option<(Accepted, Lingering)>,
+    /// A byte that was [read ahead](input).
+    ahead: Option<u8>,
 }
 
 impl Socket {
@@ -72,6 +75,7 @@ impl Socket {
             stream: Box::new(stream),
             connection: Arc::default(),
             accepted: None,
+            ahead: None,
         }
     }
 
@@ -82,6 +86,7 @@ impl Socket {
             stream: Box::new(stream),
             connection: Arc::clone(&accepted.connection),
             accepted: Some((accepted, Lingering::default())),
+            ahead: None,
         }
     }
 
@@ -119,7 +124,12 @@ impl AsyncRead for Socket {
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
         let before = buffer.filled().len();
-        let read = Pin::new(&mut *this.stream).poll_read(cx, buffer);
+        let read = if let Some(byte) = this.ahead.take_if(|_| buffer.remaining() > 0) {
+            buffer.put_slice(&[byte]);
+            Poll::Ready(Ok(()))
+        } else {
+            Pin::new(&mut *this.stream).poll_read(cx, buffer)
+        };
         if let Some((accepted, _)) = &mut this.accepted {
             if read.is_pending() {
                 return accepted.poll_end(cx).map(Err);
@@ -156,7 +166,11 @@ impl AsyncWrite for Socket {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut *self.stream).poll_flush(cx)
+        let this = &mut *self;
+        if this.ahead.is_none() {
+            this.ahead = this.connection.input.read_ahead(&mut *this.stream, cx);
+        }
+        Pin::new(&mut *this.stream).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -3,6 +3,7 @@
 //! | part | decides |
 //! |---|---|
 //! | `queues` | which request of a client runs next |
+//! | `departures` | the same in a queue whose clients are leaving |
 //! | `slices` | when the next step of background work runs |
 //! | `policy` | how much of both may be under way |
 //! | `demand` | what processes tell each other about their clients |
@@ -11,7 +12,9 @@
 //! wait. Its task ticks only while there are clients. A tick that comes late shows that the machine
 //! is full.
 
+mod applicant;
 mod demand;
+mod departures;
 mod policy;
 mod queues;
 mod slices;
@@ -27,6 +30,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
+pub use self::applicant::Applicant;
 pub use self::demand::Demand;
 pub use self::policy::Limits;
 use self::policy::{Observed, Policy};
@@ -39,10 +43,78 @@ use crate::Offload;
 const LATE: Duration = Duration::from_millis(3);
 /// A computation runs without a lane after this time, in case the lanes' holders are not polled.
 const LANE_PATIENCE: Duration = Duration::from_secs(5);
+/// If a request's input ends this early, its client may only have half-closed, and still listen.
+const HALF_CLOSE_WITHIN: Duration = Duration::from_millis(50);
+/// Such a request is refused when it has waited this long, or if other clients are leaving.
+const HALF_CLOSED_WAIT: Duration = Duration::from_millis(500);
 
 /// A request or a step in a queue.
 trait Waiter {
     fn has_left(&self) -> bool;
+
+    /// Whether its request has had a turn.
+    fn has_begun(&self) -> bool {
+        false
+    }
+
+    /// Notes that it gets its turn.
+    fn begin(&self) {}
+}
+
+struct Request {
+    turn: oneshot::Sender<Turn>,
+    has_begun: Arc<AtomicBool>,
+}
+
+impl Waiter for Request {
+    fn has_left(&self) -> bool {
+        self.turn.is_closed()
+    }
+
+    fn has_begun(&self) -> bool {
+        self.has_begun.load(Relaxed)
+    }
+
+    fn begin(&self) {
+        self.has_begun.store(true, Relaxed);
+    }
+}
+
+/// A wait for a turn. A server of gRPC drops it if the client leaves.
+struct Stay<'a> {
+    shared: &'a Shared,
+    flow: Flow,
+    joined: u64,
+    is_departure: bool,
+}
+
+impl Stay<'_> {
+    /// Resolves if the request should be refused because its input has ended. Says whether its
+    /// client has given up waiting.
+    async fn abandoned(&self, applicant: &Applicant, since: Instant) -> bool {
+        applicant.input_ended().await;
+        let has_given_up = since.elapsed() > HALF_CLOSE_WITHIN;
+        if !has_given_up && !self.shared.state.lock().queues.loses_clients(self.flow) {
+            sleep_until(since + HALF_CLOSED_WAIT).await;
+        }
+        if applicant.has_begun().load(Relaxed) && !mutant!(BegunRequestDropped) {
+            std::future::pending::<()>().await;
+        }
+        has_given_up
+    }
+
+    fn end(mut self, is_departure: bool) {
+        self.is_departure = is_departure;
+    }
+}
+
+impl Drop for Stay<'_> {
+    fn drop(&mut self) {
+        if self.is_departure {
+            let mut state = self.shared.state.lock();
+            state.queues.note_departure(self.flow, self.joined);
+        }
+    }
 }
 
 impl<T> Waiter for oneshot::Sender<T> {
@@ -51,7 +123,7 @@ impl<T> Waiter for oneshot::Sender<T> {
     }
 }
 
-type State = Policy<oneshot::Sender<Turn>, oneshot::Sender<Slice>>;
+type State = Policy<Request, oneshot::Sender<Slice>>;
 
 /// Decides when work runs. Clones share the queues.
 #[derive(Clone)]
@@ -79,7 +151,7 @@ struct Shared {
 pub struct Counts {
     /// The requests in the queues.
     pub waiting: usize,
-    /// The requests that have waited too long, since the start.
+    /// The requests that have waited too long or lost their client, since the start.
     pub refused: u64,
     /// The [`Cost`] that may be under way.
     pub window: u64,
@@ -89,6 +161,9 @@ pub struct Counts {
 pub struct Turn {
     scheduler: Scheduler,
     ticket: Ticket,
+    /// The period in which it has joined a queue, if it has waited.
+    joined: Option<u64>,
+    is_running: bool,
 }
 
 /// The right to do a step of background work. Drop it when the step is done.
@@ -129,23 +204,41 @@ impl Scheduler {
 
     /// Waits for a turn, after [`Self::try_turn`] has given none. Requests with the same `place` are
     /// cheaper if they run together. Returns `None` after seconds, or shortly before the deadline.
+    /// A request that has not begun also gets `None` if its input ends.
     pub async fn turn(
         &self,
+        applicant: &Applicant,
         flow: Flow,
         cost: Cost,
         place: u64,
         deadline: Instant,
     ) -> Option<Turn> {
-        let (waiter, turn) = oneshot::channel();
-        self.change(|state| state.queues.join(flow, cost, place, waiter));
+        let (sender, turn) = oneshot::channel();
+        let waiter = Request {
+            turn: sender,
+            has_begun: Arc::clone(applicant.has_begun()),
+        };
+        let stay = Stay {
+            shared: &self.0,
+            flow,
+            joined: self.change(|state| state.queues.join(flow, cost, place, waiter)),
+            is_departure: true,
+        };
         let now = Instant::now();
         let patience = deadline.saturating_duration_since(now) * 3 / 4;
-        let turn = timeout_at(now + patience.min(self.0.limits.patience), turn).await;
-        let Ok(Ok(turn)) = turn else {
-            self.0.refused.fetch_add(1, Relaxed);
-            return None;
+        let turn = timeout_at(now + patience.min(self.0.limits.patience), turn);
+        let (mut turn, is_departure) = tokio::select! {
+            biased;
+            turn = turn => (turn.ok().and_then(Result::ok), false),
+            has_given_up = stay.abandoned(applicant, now) => (None, has_given_up),
         };
-        Some(turn)
+        if let Some(turn) = &mut turn {
+            turn.joined = Some(stay.joined);
+        } else {
+            self.0.refused.fetch_add(1, Relaxed);
+        }
+        stay.end(is_departure);
+        turn
     }
 
     /// Waits until a step of background work may run. Don't hold a slice meanwhile.
@@ -234,18 +327,24 @@ impl Scheduler {
 
     fn turn_for(&self, ticket: Ticket) -> Turn {
         let scheduler = self.clone();
-        Turn { scheduler, ticket }
+        Turn {
+            scheduler,
+            ticket,
+            joined: None,
+            is_running: false,
+        }
     }
 
     /// Changes the state, and wakes all who may go on.
-    fn change(&self, change: impl FnOnce(&mut State)) {
+    fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
         let mut state = self.0.state.lock();
-        change(&mut state);
+        let result = change(&mut state);
         let needs_ticks = !state.is_idle();
         self.wake(state);
         if needs_ticks {
             self.keep_ticking();
         }
+        result
     }
 
     fn wake(&self, mut state: MutexGuard<'_, State>) {
@@ -267,7 +366,7 @@ impl Scheduler {
         // A turn whose waiter has just left is dropped, which needs the lock.
         drop(state);
         for (waiter, ticket) in turns {
-            let _ = waiter.send(self.turn_for(ticket));
+            let _ = waiter.turn.send(self.turn_for(ticket));
         }
     }
 
@@ -323,6 +422,18 @@ impl fmt::Debug for Scheduler {
 }
 
 impl Turn {
+    /// If the turn is dropped between this and its [end](Self::end), the client has left. In a long
+    /// queue, that can happen to each request just after its wait.
+    pub fn start(&mut self) {
+        self.is_running = true;
+    }
+
+    /// Says that the request has its result.
+    pub fn end(&mut self, has_succeeded: bool) {
+        self.is_running = false;
+        self.ticket.has_succeeded = has_succeeded;
+    }
+
     /// Says what the request has really cost.
     pub fn charge(&mut self, cost: u64) {
         self.ticket.charged = cost;
@@ -343,6 +454,9 @@ impl Turn {
 impl Drop for Turn {
     fn drop(&mut self) {
         let mut state = self.scheduler.0.state.lock();
+        if let Some(joined) = self.joined.filter(|_| self.is_running) {
+            state.queues.note_departure(self.ticket.flow, joined);
+        }
         state.queues.finish(&self.ticket);
         self.scheduler.wake_requests(state);
     }

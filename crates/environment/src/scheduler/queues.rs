@@ -16,6 +16,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use super::departures::{Departures, Queued};
 use super::{Demand, Waiter};
 
 /// How often the flows are judged.
@@ -29,6 +30,8 @@ const RESERVE: u64 = 4;
 const FLOOD: u64 = 7;
 /// A flood still counts for this many periods after its end.
 const FLOOD_PERIODS: u64 = 3;
+/// A slow success counts for this many periods.
+const SLOW_PERIODS: u64 = 10;
 /// A flow is forgotten after this many periods without a request.
 const IDLE_PERIODS: u64 = 20;
 /// A flood is no light client for this many periods.
@@ -75,11 +78,12 @@ pub enum Cost {
 /// A request that is under way.
 #[derive(Debug)]
 pub(super) struct Ticket {
-    flow: Flow,
+    pub(super) flow: Flow,
     held: u64,
     way: Way,
     period: u64,
     pub(super) charged: u64,
+    pub(super) has_succeeded: bool,
     /// The number of requests that share it.
     pub(super) count: u64,
     /// Its least time on the network.
@@ -116,7 +120,8 @@ struct Allowance {
 
 struct Queue<W> {
     /// By place. The places take turns.
-    waiting: BTreeMap<u64, VecDeque<(Cost, W)>>,
+    waiting: BTreeMap<u64, VecDeque<Queued<W>>>,
+    departures: Departures,
     next_place: u64,
     length: usize,
     under_way: u64,
@@ -133,12 +138,15 @@ struct Queue<W> {
     born: u64,
     used: u64,
     flooded: Option<u64>,
+    /// Until this period, its old requests are known to succeed in the end.
+    slow_until: u64,
 }
 
 impl<W> Queue<W> {
     fn new(period: u64) -> Self {
         Self {
             waiting: BTreeMap::new(),
+            departures: Departures::default(),
             next_place: 0,
             length: 0,
             under_way: 0,
@@ -150,6 +158,7 @@ impl<W> Queue<W> {
             born: period,
             used: period,
             flooded: None,
+            slow_until: 0,
         }
     }
 
@@ -168,6 +177,12 @@ impl<W> Queue<W> {
         allowance.last.is_some() && self.spent >= allowance.total
     }
 
+    /// Whether more requests would only wait in data nodes until their clients leave. Old requests
+    /// are not [`UnderWay`], so the window does not prevent that.
+    fn is_backed_up(&self, room: u64, period: u64) -> bool {
+        period < self.slow_until && self.under_way >= room && self.departures.are_recent(period)
+    }
+
     fn begin(&mut self, cost: u64, allowance: Allowance, period: u64) {
         self.under_way += cost;
         if let Some(last) = allowance.last
@@ -179,7 +194,7 @@ impl<W> Queue<W> {
     }
 
     /// Takes the requests of the next place, and of further ones while the wave is small.
-    fn take_wave(&mut self, size: u64) -> Vec<(u64, W)>
+    fn take_wave(&mut self, size: u64, period: u64) -> Vec<(u64, W)>
     where
         W: Waiter,
     {
@@ -192,10 +207,12 @@ impl<W> Queue<W> {
             self.next_place = place.wrapping_add(1);
             let mut requests = self.waiting.remove(&place).unwrap_or_default();
             while total < size
-                && let Some((cost, waiter)) = requests.pop_front()
+                && let Some(Queued { cost, waiter, .. }) =
+                    self.departures.take_next(&mut requests, period)
             {
                 self.length -= 1;
                 if !waiter.has_left() {
+                    waiter.begin();
                     total += self.estimate(cost);
                     wave.push((self.estimate(cost), waiter));
                 }
@@ -278,7 +295,7 @@ impl<W: Waiter> Queues<W> {
         let cost = queue.estimate(cost);
         queue.asked += cost;
         queue.used = period;
-        if queue.length > 0 || queue.rests(self.allowance) {
+        if queue.length > 0 || queue.rests(self.allowance) || queue.is_backed_up(room, period) {
             return None;
         }
         let is_flood = queue.has_flooded(FLOOD_PERIODS, period);
@@ -295,8 +312,8 @@ impl<W: Waiter> Queues<W> {
         Some(self.begin(flow, cost, way))
     }
 
-    /// Queues a request that did not pass.
-    pub(super) fn join(&mut self, flow: Flow, cost: Cost, place: u64, waiter: W) {
+    /// Queues a request that did not pass. Returns the period.
+    pub(super) fn join(&mut self, flow: Flow, cost: Cost, place: u64, waiter: W) -> u64 {
         let place = if mutant!(FirstComeFirstServed) {
             0
         } else {
@@ -309,27 +326,40 @@ impl<W: Waiter> Queues<W> {
                 .insert((queue.served_until.max(self.clock), flow));
         }
         queue.length += 1;
-        queue
-            .waiting
-            .entry(place)
-            .or_default()
-            .push_back((cost, waiter));
+        queue.waiting.entry(place).or_default().push_back(Queued {
+            cost,
+            joined: period,
+            waiter,
+        });
+        period
+    }
+
+    /// Notes that a client has given up a request which has joined in this period.
+    pub(super) fn note_departure(&mut self, flow: Flow, joined: u64) {
+        if let Some(queue) = self.flows.get_mut(&distinct(flow)) {
+            queue.departures.add(joined, self.period);
+        }
+    }
+
+    pub(super) fn loses_clients(&self, flow: Flow) -> bool {
+        let queue = self.flows.get(&distinct(flow));
+        queue.is_some_and(|it| it.departures.are_recent(self.period))
     }
 
     /// Returns the requests that may run now.
     pub(super) fn release(&mut self) -> Vec<(W, Ticket)> {
-        let mut released = Vec::new();
+        let (mut released, room) = (Vec::new(), self.room());
         // A few stragglers don't hold up the next wave.
-        while self.in_window.total() <= self.room().saturating_sub(self.wave * 3 / 4)
+        while self.in_window.total() <= room.saturating_sub(self.wave * 3 / 4)
             && let Some((start, flow)) = self.order.pop_first()
             && let Some(queue) = self.flows.get_mut(&flow)
         {
-            if queue.rests(self.allowance) {
+            if queue.rests(self.allowance) || queue.is_backed_up(room, self.period) {
                 self.resting.push((start, flow));
                 continue;
             }
             self.clock = start;
-            let wave = queue.take_wave(self.wave);
+            let wave = queue.take_wave(self.wave, self.period);
             let cost: u64 = wave.iter().map(|(cost, _)| cost).sum();
             queue.begin(cost, self.allowance, self.period);
             queue.served_until = start + cost + std::mem::take(&mut queue.debt);
@@ -352,6 +382,7 @@ impl<W: Waiter> Queues<W> {
             way,
             period: self.period,
             charged: cost,
+            has_succeeded: false,
             count: 1,
             on_wire: None,
         }
@@ -377,6 +408,9 @@ impl<W: Waiter> Queues<W> {
         let Some(queue) = self.flows.get_mut(&ticket.flow) else {
             return;
         };
+        if ticket.has_succeeded && age >= self.in_window.0.len() {
+            queue.slow_until = self.period + SLOW_PERIODS;
+        }
         let extra = ticket.charged.saturating_sub(ticket.held);
         queue.under_way -= ticket.held;
         queue.asked += extra;

@@ -5,6 +5,8 @@ use tokio::time::sleep;
 
 use super::*;
 
+mod overload;
+
 const MILLI: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);
 const WAVE: u64 = 1500;
@@ -28,7 +30,13 @@ async fn turn(scheduler: &Scheduler, tenant: u64, cost: u64, place: u64) -> Opti
     match scheduler.try_turn(flow, cost) {
         None => {
             scheduler
-                .turn(flow, cost, place, Instant::now() + 60 * SECOND)
+                .turn(
+                    &Applicant::default(),
+                    flow,
+                    cost,
+                    place,
+                    Instant::now() + 60 * SECOND,
+                )
                 .await
         }
         turn => turn,

@@ -327,7 +327,7 @@ fn add_scheduler(text: &mut Exposition, counts: &environment::Counts) {
         "minidynamo_scheduler_refused_requests_total",
         "counter",
         "Requests, or parts of batches, that were refused because they had waited too long for \
-         their turn.",
+         their turn, or their client had left.",
         &[],
         counts.refused,
     );

@@ -110,7 +110,7 @@ impl Service {
     /// unpacked, which the signature covers.
     async fn execute(
         &self,
-        peer: &Connection,
+        peer: &Arc<Connection>,
         head: &http::request::Parts,
         (sent, body): (&[u8], &[u8]),
         deadline: Instant,
@@ -121,6 +121,7 @@ impl Service {
         let grant = self.signer(peer, head, sent)?;
         let options = &self.database.options;
         let visit = Visit::new(options, grant, peer.peer(), Operation::Dynamodb(operation))
+            .on(peer)
             .since(deadline - server::TIMEOUT)
             .secure(peer.is_encrypted());
         let region = Region::of_request(&head.headers, head.uri.query().unwrap_or_default());

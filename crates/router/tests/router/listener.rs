@@ -1,16 +1,26 @@
 //! The HTTP server for DynamoDB's protocol.
 
 use std::io::Write as _;
+use std::time::Duration;
 
+use environment::{Applicant, Cost, Flow, Lane, Limits, Scheduler};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use router::{DynamoDb, Options, RouterService};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
 use crate::support::flaky::Flaky;
+
+const CREATE: &str = r#"{"TableName": "counters", "BillingMode": "PAY_PER_REQUEST",
+    "AttributeDefinitions": [{"AttributeName": "p", "AttributeType": "S"}],
+    "KeySchema": [{"AttributeName": "p", "KeyType": "HASH"}]}"#;
+const ADD: &str = r#"{"TableName": "counters", "Key": {"p": {"S": "a"}}, "ReturnValues": "UPDATED_NEW",
+    "UpdateExpression": "ADD n :n", "ExpressionAttributeValues": {":n": {"N": "1"}}}"#;
 
 async fn start(mut options: Options) -> RouterService {
     options.dynamodb = Some(DynamoDb::new("127.0.0.1:0".parse().unwrap()));
@@ -98,20 +108,94 @@ async fn a_repeat_gets_the_first_result_although_its_shard_gives_none() {
         );
         send(&router, request.as_bytes()).await
     };
-    let create = r#"{"TableName": "counters", "BillingMode": "PAY_PER_REQUEST",
-        "AttributeDefinitions": [{"AttributeName": "p", "AttributeType": "S"}],
-        "KeySchema": [{"AttributeName": "p", "KeyType": "HASH"}]}"#;
-    call("CreateTable", create).await;
-    let add = r#"{"TableName": "counters", "Key": {"p": {"S": "a"}}, "ReturnValues": "UPDATED_NEW",
-        "UpdateExpression": "ADD n :n", "ExpressionAttributeValues": {":n": {"N": "1"}}}"#;
+    call("CreateTable", CREATE).await;
     let first = r#"{"Attributes":{"n":{"N":"1"}}}"#;
     eventually("the table takes the write", async || {
-        call("UpdateItem", add).await.ends_with(first)
+        call("UpdateItem", ADD).await.ends_with(first)
     })
     .await;
     for node in &mut cluster.nodes {
         node.stop().await;
     }
-    let repeated = call("UpdateItem", add).await;
+    let repeated = call("UpdateItem", ADD).await;
     assert!(repeated.ends_with(first), "{repeated}");
+}
+
+/// Other tenants take all turns for minutes, or until the result is dropped.
+fn occupy(scheduler: &Scheduler) -> JoinSet<()> {
+    let hold = |tenant| {
+        let (scheduler, applicant, lane) = (scheduler.clone(), Applicant::default(), Lane::Get);
+        let (flow, deadline) = (
+            Flow { tenant, lane },
+            Instant::now() + Duration::from_hours(1),
+        );
+        async move {
+            let _turn = scheduler
+                .turn(&applicant, flow, Cost::Known(100), 0, deadline)
+                .await;
+            std::future::pending().await
+        }
+    };
+    (0..1000).map(hold).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_queued_write_is_throttled_if_its_input_ends_but_not_if_another_request_follows() {
+    let cluster = Cluster::start(3).await;
+    let scheduler = Scheduler::new(Limits {
+        cores: 2,
+        wave: 1,
+        window: 1,
+        patience: Duration::from_hours(1),
+    });
+    let mut options = cluster.options();
+    options.environment.scheduler = scheduler.clone();
+    let router = start(options).await;
+    router.ready().await.unwrap();
+    let post = |operation: &str, body: &str| {
+        let head = "POST / HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json";
+        let target = format!("X-Amz-Target: DynamoDB_20120810.{operation}");
+        format!(
+            "{head}\r\n{target}\r\nContent-Length: {}\r\n\r\n{body}",
+            body.len()
+        )
+        .into_bytes()
+    };
+    send(&router, &post("CreateTable", CREATE)).await;
+    let (scan, add) = (
+        post(
+            "Scan",
+            r#"{"TableName": "counters", "ConsistentRead": true}"#,
+        ),
+        post("UpdateItem", ADD),
+    );
+    eventually("the table serves", async || {
+        send(&router, &scan).await.starts_with("HTTP/1.1 200")
+    })
+    .await;
+
+    let others = occupy(&scheduler);
+    eventually("the queues are long", async || {
+        scheduler.counts().waiting > 500
+    })
+    .await;
+    let mut patient = TcpStream::connect(router.dynamodb_address().unwrap())
+        .await
+        .unwrap();
+    patient.write_all(&add).await.unwrap();
+    for _ in 0..2 {
+        let response = send(&router, &add).await;
+        assert!(response.contains("ThrottlingException"), "{response}");
+        patient.write_all(&add).await.unwrap();
+    }
+    drop(others);
+    patient.write_all(b"GET / HTTP/1.0\r\n\r\n").await.unwrap();
+    let mut responses = String::new();
+    patient.read_to_string(&mut responses).await.unwrap();
+    for count in 1..=3 {
+        assert!(
+            responses.contains(&format!(r#"{{"N":"{count}"}}"#)),
+            "{responses}"
+        );
+    }
 }

@@ -9,7 +9,7 @@ use ::dynamodb::OperationName;
 use ::dynamodb::access::{Principal, Requester, Right};
 use ::dynamodb::permission::{Allowed, Circumstances, Denial, Judge, Need};
 use api::{Error, Reason};
-use environment::Clock;
+use environment::{Applicant, Clock, Connection};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -72,6 +72,7 @@ pub(crate) struct Visit {
     grant: Option<Arc<Grant>>,
     pub(crate) operation: Operation,
     pub(crate) reads: Mutex<Reads>,
+    pub(crate) applicant: Applicant,
     audit: Option<Audit>,
     /// Only for a caller with policies.
     policies: Option<Box<WithPolicies>>,
@@ -135,6 +136,7 @@ impl Visit {
             grant,
             operation,
             reads: Mutex::default(),
+            applicant: Applicant::default(),
             audit,
         }
     }
@@ -146,9 +148,16 @@ impl Visit {
             grant: None,
             operation,
             reads: Mutex::default(),
+            applicant: Applicant::default(),
             audit: None,
             policies: None,
         }
+    }
+
+    /// For a request of HTTP/1. It leaves its queue if the input of this connection ends.
+    pub(crate) fn on(mut self, connection: &Arc<Connection>) -> Self {
+        self.applicant = Applicant::on(Arc::clone(connection));
+        self
     }
 
     /// For a request that was parsed before its visit began.

@@ -144,7 +144,7 @@ async fn serve_connection(client: Arc<Client>, socket: Socket, stop: Cancellatio
         // The socket has this timeout.
         .header_read_timeout(None)
         // Otherwise, hyper looks for the end of the connection during each request, and allocates a
-        // buffer for it. A request continues after its client disconnects.
+        // buffer for it. Only a request that waits for a turn has the socket look for it.
         .half_close(true)
         .serve_connection(TokioIo::new(socket), respond);
     let mut connection = std::pin::pin!(connection);

@@ -125,6 +125,7 @@ impl Admitted<'_> {
         let Some((visit, lane, mut turn)) = self.0 else {
             return;
         };
+        turn.end(results.iter().any(Result::is_ok));
         let in_batch = visit.operation.is_batch();
         let read = match lane {
             Lane::Get if !matches!(visit.operation, Operation::Streamed(_)) => GET,
@@ -214,7 +215,7 @@ impl Database {
     }
 
     /// Waits until the operations of a part may run, and says how long that took. Fails with
-    /// `OVERLOADED` after seconds.
+    /// `OVERLOADED` after seconds, or if the client leaves before the request's first turn.
     pub(super) async fn turn<'a>(
         &self,
         call: Call<'a>,
@@ -242,7 +243,7 @@ impl Database {
                 .filter(|_| lane == Lane::Transaction)
                 .unwrap_or(call.deadline);
             let (begun, place) = (Instant::now(), self.place(first).unwrap_or(0));
-            turn = Box::pin(scheduler.turn(flow, cost, place, deadline)).await;
+            turn = Box::pin(scheduler.turn(&visit.applicant, flow, cost, place, deadline)).await;
             queued = begun.elapsed();
             visit.queued(queued * subjects.len() as u32);
         }
@@ -257,6 +258,8 @@ impl Database {
                 _ => Err(too_many(table)),
             };
         };
+        visit.applicant.begin();
+        turn.start();
         if lane == Lane::Transaction {
             turn.charge(TRANSACTION_FACTOR * sum);
         } else if lane == Lane::BatchGet {

@@ -1,0 +1,138 @@
+//! A server that has 100 turns a second, and clients that leave.
+
+use futures::future::join_all;
+
+use super::*;
+use crate::Connection;
+
+#[derive(Clone, Copy)]
+enum Client {
+    Patient,
+    /// It ends its input after this time, and still listens.
+    Closes(Duration),
+    /// Its request is dropped after a second.
+    Cancels,
+}
+
+fn server() -> Scheduler {
+    Scheduler::new(Limits {
+        window: WAVE,
+        ..Limits::for_cores(2)
+    })
+}
+
+/// Returns how long it took until all parts were served.
+async fn request(scheduler: Scheduler, client: Client, parts: u64) -> Option<Duration> {
+    let (connection, begun) = (Arc::<Connection>::default(), Instant::now());
+    let (applicant, scheduler) = (&Applicant::on(connection.clone()), &scheduler);
+    let part = |place| async move {
+        let (cost, deadline) = (Cost::Known(WAVE), begun + 60 * SECOND);
+        let mut turn = scheduler
+            .turn(applicant, flow(1), cost, place, deadline)
+            .await?;
+        turn.start();
+        sleep(10 * MILLI).await;
+        turn.end(true);
+        Some(())
+    };
+    let mut limit = 60 * SECOND;
+    match client {
+        Client::Patient => {}
+        Client::Closes(after) => drop(tokio::spawn(async move {
+            sleep(after).await;
+            connection.input.end();
+        })),
+        Client::Cancels => limit = SECOND,
+    }
+    let served = timeout(limit, join_all((0..parts).map(part))).await.ok()?;
+    served.iter().all(Option::is_some).then(|| begun.elapsed())
+}
+
+/// Sends 3,000 parts in 9 s.
+async fn spike(parts: u32, client: impl Fn(u32) -> Client) -> Vec<Option<Duration>> {
+    let (scheduler, mut requests) = (server(), Vec::new());
+    for number in 0..3000 / parts {
+        let request = request(scheduler.clone(), client(number), parts.into());
+        requests.push(tokio::spawn(request));
+        sleep(3 * parts * MILLI).await;
+    }
+    let ended = join_all(requests).await;
+    ended.into_iter().map(Result::unwrap).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn most_turns_of_a_spike_go_to_clients_that_still_wait() {
+    for client in [Client::Closes(SECOND), Client::Cancels] {
+        for parts in [1, 5] {
+            let times = spike(parts, |_| client).await.into_iter().flatten();
+            let useful = times.filter(|it| *it < SECOND / 2).count() * parts as usize;
+            assert!(useful > 750, "{useful} with {parts} parts");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn patient_clients_are_served_among_those_that_leave() {
+    let client = |number| match number % 10 {
+        0 => Client::Patient,
+        _ => Client::Closes(SECOND),
+    };
+    assert!(
+        spike(1, client)
+            .await
+            .iter()
+            .step_by(10)
+            .all(Option::is_some)
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_half_close_is_refused_only_in_a_long_queue_and_does_not_change_the_order() {
+    let scheduler = server();
+    let client = |number| match number {
+        30 | 300 => Client::Closes(MILLI),
+        _ => Client::Patient,
+    };
+    let requests = (0..400).map(|it| request(scheduler.clone(), client(it), 1));
+    let mut times = join_all(requests).await;
+    assert_eq!(times.remove(300), None);
+    assert!(times[0].is_some() && times.is_sorted());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_that_has_begun_gets_all_its_turns() {
+    assert!(
+        request(server(), Client::Closes(SECOND), 200)
+            .await
+            .is_some()
+    );
+}
+
+#[test]
+fn old_requests_hold_a_flow_back_only_if_they_succeed_and_clients_leave() {
+    for (has_succeeded, has_left) in [(true, true), (true, false), (false, true)] {
+        let mut queues = queues::Queues::<Request>::new(WAVE, WAVE, WAVE);
+        let cost = Cost::Known(WAVE);
+        let [mut first, _second] = [(); 2].map(|()| queues.pass(flow(1), cost).unwrap());
+        queues.end_period();
+        queues.end_period();
+        first.has_succeeded = has_succeeded;
+        queues.finish(&first);
+        if has_left {
+            queues.note_departure(flow(1), 0);
+        }
+        assert_eq!(
+            queues.pass(flow(1), cost).is_none(),
+            has_succeeded && has_left
+        );
+    }
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn the_mutant_is_noticed() {
+    assert!(mutants::is_noticed(
+        mutants::Mutant("BegunRequestDropped"),
+        a_request_that_has_begun_gets_all_its_turns
+    ));
+}
