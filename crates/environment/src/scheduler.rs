@@ -47,6 +47,8 @@ const LANE_PATIENCE: Duration = Duration::from_secs(5);
 const HALF_CLOSE_WITHIN: Duration = Duration::from_millis(50);
 /// Such a request is refused when it has waited this long, or if other clients are leaving.
 const HALF_CLOSED_WAIT: Duration = Duration::from_millis(500);
+/// Time for a connection to look at its input once.
+const INPUT_CHECK: Duration = Duration::from_millis(1);
 
 /// A request or a step in a queue.
 trait Waiter {
@@ -426,6 +428,16 @@ impl Turn {
     /// queue, that can happen to each request just after its wait.
     pub fn start(&mut self) {
         self.is_running = true;
+    }
+
+    /// For a request that has run for long: looks whether its client has left meanwhile. The queue
+    /// would not learn that if the requests wait only in data nodes.
+    pub async fn check_client(&self, applicant: &Applicant) {
+        if timeout(INPUT_CHECK, applicant.input_ended()).await.is_ok() {
+            let joined = self.joined.unwrap_or(self.ticket.period);
+            let mut state = self.scheduler.0.state.lock();
+            state.queues.note_departure(self.ticket.flow, joined);
+        }
     }
 
     /// Says that the request has its result.

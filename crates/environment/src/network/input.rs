@@ -54,7 +54,6 @@ impl Input {
         let mut buffer = ReadBuf::new(&mut byte);
         match Pin::new(&mut &mut *stream).poll_read(cx, &mut buffer) {
             Poll::Ready(Ok(())) if !buffer.filled().is_empty() => return Some(byte[0]),
-            // TLS reports an end without its closing message as an error.
             Poll::Ready(_) => self.end(),
             Poll::Pending => {}
         }

@@ -81,7 +81,7 @@ pub(super) struct Ticket {
     pub(super) flow: Flow,
     held: u64,
     way: Way,
-    period: u64,
+    pub(super) period: u64,
     pub(super) charged: u64,
     pub(super) has_succeeded: bool,
     /// The number of requests that share it.

@@ -69,7 +69,7 @@ pub(crate) struct AfterSplit {
 }
 
 /// Determines which replicas can execute an operation, and whether its outcome can be unknown.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Kind {
     /// Changes data, and has a request id.
     Write,

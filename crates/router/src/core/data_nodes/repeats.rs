@@ -36,8 +36,8 @@ pub(super) struct Repeats {
     budget: AtomicUsize,
     /// A success is slow if it takes this long.
     slow: Duration,
-    /// The end and the duration of the slowest recent success, by node and whether it was a write.
-    slowest: Mutex<Recent<(NodeId, bool), (Instant, Duration)>>,
+    /// The end and the duration of the slowest recent success.
+    slowest: Mutex<Recent<(NodeId, Kind), (Instant, Duration)>>,
 }
 
 fn price(bytes: usize) -> usize {
@@ -71,10 +71,7 @@ impl Repeats {
 
     pub(super) fn note_success(&self, node: NodeId, kind: Kind, sent: Instant) {
         self.earn(1);
-        if kind == Kind::EventualRead {
-            return;
-        }
-        let (now, key) = (Instant::now(), (node, kind == Kind::Write));
+        let (now, key) = (Instant::now(), (node, kind));
         if now - sent >= self.slow {
             let mut slowest = self.slowest.lock();
             let known = slowest.get(&key);
@@ -84,12 +81,23 @@ impl Repeats {
         }
     }
 
+    /// After this time without an answer, a node counts as silent. That is less than the timeout,
+    /// which begins before the attempt is sent. A node that runs many long reads at once gets more.
+    pub(super) fn longest_silence(&self, kind: Kind, owed: Owed) -> Duration {
+        let slowest = self.slowest.lock().get(&(owed.node, kind));
+        let recent =
+            slowest.filter(|(at, took)| kind == Kind::EventualRead && at.elapsed() <= *took);
+        recent
+            .map_or(Duration::ZERO, |(_, took)| took)
+            .max(owed.timeout * 3 / 4)
+    }
+
     /// Whether a node that sends answers counts as working on this attempt.
     pub(super) fn is_queued(&self, kind: Kind, owed: Owed) -> bool {
         if kind == Kind::EventualRead {
             return true;
         }
-        let slowest = self.slowest.lock().get(&(owed.node, kind == Kind::Write));
+        let slowest = self.slowest.lock().get(&(owed.node, kind));
         // The router does not see the answers to cancelled attempts, which may fill the queue for a while.
         let is_similar = |(at, took): (Instant, Duration)| {
             at.elapsed() <= owed.timeout.max(took) && took >= owed.waited / 2

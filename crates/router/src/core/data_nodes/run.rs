@@ -236,8 +236,8 @@ impl DataNodes {
     }
 
     fn is_working(&self, kind: Kind, owed: Owed) -> bool {
-        // Not the whole timeout, because the silence begins only when the attempt is sent.
-        !self.pool.is_suspect(owed.node, owed.timeout * 3 / 4) && self.repeats.is_queued(kind, owed)
+        let silence = self.repeats.longest_silence(kind, owed);
+        !self.pool.is_suspect(owed.node, silence) && self.repeats.is_queued(kind, owed)
     }
 
     /// If reads have used up the budget, further requests should wait in the router.

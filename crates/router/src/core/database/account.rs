@@ -219,6 +219,7 @@ impl Database {
                     if let (Some(&first), Some(Ok(_))) = (subjects.first(), results.first()) {
                         turn.note_wire(|| self.time_on_wire(first, now - sent));
                     }
+                    turn.check_client(now - sent).await;
                     turn.end(&subjects, &results);
                     results
                 }

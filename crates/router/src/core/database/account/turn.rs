@@ -22,6 +22,9 @@ use crate::core::database::call::Call;
 /// A request or an answer of more bytes is not translated on the runtime's threads.
 const LARGE_BYTES: usize = 32 << 10;
 
+/// A client may have given up on an attempt that has taken this long.
+const SLOW_ATTEMPT: Duration = Duration::from_millis(500);
+
 const GET: u64 = 70;
 const GET_IN_BATCH: u64 = 20;
 const PAGE: u64 = 100;
@@ -116,6 +119,13 @@ impl Admitted<'_> {
             && let Some(time) = time()
         {
             turn.was_on_wire(time);
+        }
+    }
+
+    /// Tells the scheduler if the client has left during a slow attempt.
+    pub(super) async fn check_client(&self, took: Duration) {
+        if let Some((visit, _, turn)) = self.0.as_ref().filter(|_| took >= SLOW_ATTEMPT) {
+            Box::pin(turn.check_client(&visit.applicant)).await;
         }
     }
 
