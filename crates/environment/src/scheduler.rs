@@ -114,7 +114,7 @@ impl Drop for Stay<'_> {
     fn drop(&mut self) {
         if self.is_departure {
             let mut state = self.shared.state.lock();
-            state.queues.note_departure(self.flow, self.joined);
+            state.queues.note_departure(self.flow, self.joined, true);
         }
     }
 }
@@ -436,7 +436,7 @@ impl Turn {
         if timeout(INPUT_CHECK, applicant.input_ended()).await.is_ok() {
             let joined = self.joined.unwrap_or(self.ticket.period);
             let mut state = self.scheduler.0.state.lock();
-            state.queues.note_departure(self.ticket.flow, joined);
+            state.queues.note_departure(self.ticket.flow, joined, false);
         }
     }
 
@@ -467,7 +467,7 @@ impl Drop for Turn {
     fn drop(&mut self) {
         let mut state = self.scheduler.0.state.lock();
         if let Some(joined) = self.joined.filter(|_| self.is_running) {
-            state.queues.note_departure(self.ticket.flow, joined);
+            state.queues.note_departure(self.ticket.flow, joined, true);
         }
         state.queues.finish(&self.ticket);
         self.scheduler.wake_requests(state);

@@ -30,6 +30,9 @@ pub(super) struct Queued<W> {
 #[derive(Default)]
 pub(super) struct Departures {
     last: u64,
+    /// When a client has last left for certain. One that is gone at the end of its request may
+    /// only have half-closed.
+    last_certain: Option<u64>,
     /// How many more requests may overtake.
     overtakers: u64,
     longest_wait: u64,
@@ -38,12 +41,13 @@ pub(super) struct Departures {
 }
 
 impl Departures {
-    pub(super) fn add(&mut self, joined: u64, now: u64) {
+    pub(super) fn add(&mut self, joined: u64, now: u64, is_certain: bool) {
         if !self.are_recent(now) {
             self.overtakers = 0;
         }
         self.overtakers += OVERTAKERS;
         self.last = now;
+        self.last_certain = is_certain.then_some(now).or(self.last_certain);
         if now - joined >= self.longest_wait || now - self.longest_at > KEPT_PERIODS {
             (self.longest_wait, self.longest_at) = (now - joined, now);
         }
@@ -51,6 +55,10 @@ impl Departures {
 
     pub(super) fn are_recent(&self, now: u64) -> bool {
         self.overtakers > 0 && now - self.last <= KEPT_PERIODS
+    }
+
+    pub(super) fn are_certain(&self, now: u64) -> bool {
+        self.are_recent(now) && self.last_certain.is_some_and(|it| now - it <= KEPT_PERIODS)
     }
 
     /// Takes the next of these requests, which are in the order of arrival. It may have left.

@@ -335,15 +335,15 @@ impl<W: Waiter> Queues<W> {
     }
 
     /// Notes that a client has given up a request which has joined in this period.
-    pub(super) fn note_departure(&mut self, flow: Flow, joined: u64) {
+    pub(super) fn note_departure(&mut self, flow: Flow, joined: u64, is_certain: bool) {
         if let Some(queue) = self.flows.get_mut(&distinct(flow)) {
-            queue.departures.add(joined, self.period);
+            queue.departures.add(joined, self.period, is_certain);
         }
     }
 
     pub(super) fn loses_clients(&self, flow: Flow) -> bool {
         let queue = self.flows.get(&distinct(flow));
-        queue.is_some_and(|it| it.departures.are_recent(self.period))
+        queue.is_some_and(|it| it.departures.are_certain(self.period))
     }
 
     /// Returns the requests that may run now.

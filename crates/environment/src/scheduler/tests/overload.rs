@@ -119,7 +119,7 @@ fn old_requests_hold_a_flow_back_only_if_they_succeed_and_clients_leave() {
         first.has_succeeded = has_succeeded;
         queues.finish(&first);
         if has_left {
-            queues.note_departure(flow(1), 0);
+            queues.note_departure(flow(1), 0, true);
         }
         assert_eq!(
             queues.pass(flow(1), cost).is_none(),

@@ -14,6 +14,31 @@ use crate::core::directory::Snapshot;
 
 /// A [look](DataNodes::look) may take this many times as long as other questions.
 const LONGEST_LOOK: u32 = 16;
+/// After so many looks with a late node, the count begins again.
+const MOST_MISSES: u32 = 256;
+
+/// The time limit of repeated looks, whose answers grow with the number of replicas. A node whose answer
+/// is always late would never get a repair or a split. So the limit follows the slowest answer. Longer
+/// ones are tried ever more rarely, because a node that never answers delays the work for all others.
+#[derive(Debug, Default)]
+pub(crate) struct Looks {
+    slowest: Duration,
+    /// So many looks in a row have run out of time.
+    misses: u32,
+}
+
+impl Looks {
+    fn patience(&self, usual: Duration) -> Duration {
+        let trial = if self.misses.is_power_of_two() {
+            2 * self.misses
+        } else {
+            1
+        };
+        (2 * self.slowest)
+            .max(trial * usual)
+            .min(LONGEST_LOOK * usual)
+    }
+}
 
 /// Each node's answer, or why there is none.
 pub(crate) type Answers = BTreeMap<NodeId, Result<DescribeResponse, String>>;
@@ -29,19 +54,25 @@ impl DataNodes {
         self.describe_all_within(nodes, table, patience).await
     }
 
-    /// The same for repeated looks, whose answers grow with the number of replicas. A node whose
-    /// answer is always late would never get a repair or a split. So a look may take twice as long as
-    /// the last one `took`, and updates that.
+    /// The same for repeated looks.
     pub(crate) async fn look(
         &self,
         nodes: BTreeSet<NodeId>,
         table: Option<TableId>,
-        took: &mut Duration,
+        looks: &mut Looks,
     ) -> Answers {
-        let (usual, begun) = (self.timing.describe_timeout, Instant::now());
-        let patience = (*took * 2).clamp(usual, usual * LONGEST_LOOK);
-        let answers = self.describe_all_within(nodes, table, patience).await;
-        *took = begun.elapsed();
+        let (patience, begun) = (looks.patience(self.timing.describe_timeout), Instant::now());
+        let questions = nodes.into_iter().map(|node| async move {
+            let answer = self.ask_node(node, about(table, false), patience).await;
+            (answer.is_ok().then(|| begun.elapsed()), (node, answer))
+        });
+        let (times, answers): (Vec<_>, Answers) = join_all(questions).await.into_iter().unzip();
+        looks.slowest = times.into_iter().flatten().max().unwrap_or_default();
+        looks.misses = if begun.elapsed() < patience {
+            0
+        } else {
+            looks.misses % MOST_MISSES + 1
+        };
         answers
     }
 
@@ -180,5 +211,27 @@ pub(crate) fn placed(shard: &Shard, group: &Configuration) -> Shard {
         leaving: None,
         version: group.version,
         ..shard.clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_that_never_answers_lengthens_few_looks() {
+        let second = Duration::from_secs(1);
+        let seconds = |misses| {
+            Looks {
+                slowest: second / 10,
+                misses,
+            }
+            .patience(second)
+            .as_secs()
+        };
+        assert_eq!(
+            [0, 1, 2, 3, 4, 7, 8, 100, 128].map(seconds),
+            [1, 2, 4, 1, 8, 1, 16, 1, 16]
+        );
     }
 }

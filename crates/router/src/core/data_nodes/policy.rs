@@ -144,7 +144,7 @@ struct Candidate {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Token {
     Unasked,
-    /// It lasts until an attempt times out, because a refused one has caused little work.
+    /// It lasts until an attempt times out or the round ends, because a refused one has caused little work.
     Held,
     Denied,
 }
@@ -484,6 +484,7 @@ impl Policy {
             }
             self.rounds += 1;
             self.takes_old = false;
+            self.token = Token::Unasked;
             let asks_once = self.limits.may_take_long || self.kind == Kind::EventualRead;
             for it in &mut self.candidates {
                 let is_awaited = it.is_working || (asks_once && it.owes_answer.is_some());

@@ -24,6 +24,7 @@ use tracing::{debug, info};
 
 use self::planner::Planner;
 use super::pace::Pace;
+use crate::core::data_nodes::describe::Looks;
 use crate::core::database::Database;
 use crate::core::directory::TableEntry;
 use crate::core::placement::Cluster;
@@ -43,7 +44,7 @@ pub(super) async fn run(database: &Database, session: &Session) {
         .min(timing.replace_stopped_after)
         .min(timing.balance_every);
     let mut pace = Pace::new(&database.directory, PAUSE.0, longest);
-    let (mut holes, mut took) = (BTreeSet::new(), Duration::ZERO);
+    let (mut holes, mut looks) = (BTreeSet::new(), Looks::default());
     loop {
         tokio::select! {
             biased;
@@ -60,7 +61,7 @@ pub(super) async fn run(database: &Database, session: &Session) {
         }
         let answers = database
             .data_nodes
-            .look(snapshot.live.clone(), None, &mut took)
+            .look(snapshot.live.clone(), None, &mut looks)
             .await;
         let plan = planner.plan(begin.elapsed(), &mut Cluster::new(&snapshot, &answers));
         pace.looked_at(&snapshot);

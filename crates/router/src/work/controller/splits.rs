@@ -17,6 +17,7 @@ use super::features::soon;
 use super::pace::Pace;
 use crate::core::admin::Admin;
 use crate::core::background::reporter::{Reports, Splits};
+use crate::core::data_nodes::describe::Looks;
 use crate::core::directory::Snapshot;
 use crate::core::placement::Cluster;
 use crate::core::tables::split::planner::{Plan, Planner};
@@ -50,7 +51,7 @@ pub(super) async fn run(admin: &Admin) {
     let mut pace = Pace::new(&admin.directory, PAUSE.0, longest);
     let (mut planner, mut drivers) = (Planner::new(split_bytes), JoinSet::new());
     let (begin, reporting) = (Instant::now(), Reporting(&admin.reports));
-    let (mut settle, mut took) = (PAUSE.0, Duration::ZERO);
+    let (mut settle, mut looks) = (PAUSE.0, Looks::default());
     loop {
         let mut ended = tokio::select! {
             biased;
@@ -78,7 +79,7 @@ pub(super) async fn run(admin: &Admin) {
         let tables = tables_with_work(admin, &snapshot).await;
         let mut plan = Plan::default();
         if !tables.is_empty() {
-            plan = look(admin, &tables, &mut planner, begin, &mut took).await;
+            plan = look(admin, &tables, &mut planner, begin, &mut looks).await;
             pace.looked_at(&snapshot);
         } else if drivers.is_empty() {
             planner = Planner::new(split_bytes);
@@ -123,13 +124,13 @@ async fn look(
     tables: &BTreeSet<TableId>,
     planner: &mut Planner,
     begin: Instant,
-    took: &mut Duration,
+    looks: &mut Looks,
 ) -> Plan {
     let snapshot = Arc::clone(&admin.directory.snapshot());
     let only = tables.first().copied().filter(|_| tables.len() == 1);
     let answers = admin
         .data_nodes
-        .look(snapshot.live.clone(), only, took)
+        .look(snapshot.live.clone(), only, looks)
         .await;
     for &table in tables {
         if let Some(entry) = snapshot.by_id(table)

@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep};
 use super::planner::{Work, ready};
 use crate::core::admin::Admin;
 use crate::core::background::backoff::Backoff;
+use crate::core::data_nodes::describe::Looks;
 use crate::core::placement::Cluster;
 
 /// How long an obstacle may last once all replicas copy: at least, and at most. An election should
@@ -47,8 +48,7 @@ pub(super) struct Driver<'a> {
     /// All replicas have accepted the split, so it may happen even if this driver fails.
     pub(super) has_begun: bool,
     retire_wait: Duration,
-    /// The time of the last look at the replicas.
-    look_took: Duration,
+    looks: Looks,
 }
 
 /// Decides when an obstacle ends a split whose replicas copy. It may last as long as the copies have
@@ -97,7 +97,7 @@ impl<'a> Driver<'a> {
             cut: None,
             has_begun: false,
             retire_wait: admin.options.timing.split_wait.0,
-            look_took: Duration::ZERO,
+            looks: Looks::default(),
         }
     }
 
@@ -155,7 +155,7 @@ impl<'a> Driver<'a> {
         let nodes = &snapshot.live & &shard.nodes.iter().copied().collect();
         let answers = admin
             .data_nodes
-            .look(nodes, Some(id.table), &mut self.look_took)
+            .look(nodes, Some(id.table), &mut self.looks)
             .await;
         let cluster = Cluster::new(&snapshot, &answers);
         if cluster.is_retired(id) {
