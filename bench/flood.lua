@@ -154,6 +154,8 @@ local PLACEHOLDERS = {
   depot = function() return order % (items / PAGE / 2) end,
   cents = function() return math.random(1e4, 1e5 - 1) end,
   random = function() return math.random(1e8, 1e9 - 1) end,
+  -- Servers delete an item five minutes after its expiry.
+  due = function() return os.time() - 300 end,
   note = function()
     local from = math.random(#letters - NOTE_BYTES)
     return letters:sub(from, from + NOTE_BYTES - 1)

@@ -114,6 +114,9 @@ class Process(subprocess.Popen[bytes]):
         except OSError as error:
             sys.exit(f"can't start {command[0]}: {error.strerror}")
 
+    def flag(self, name: str) -> str:
+        return self.command[self.command.index(name) + 1]
+
     def failure(self, what: str) -> SystemExit:
         self.log.seek(0)
         last_lines = self.log.read().decode(errors="replace").splitlines()[-15:]
@@ -210,7 +213,7 @@ class Binary:
 
     @contextmanager
     def server(self, role: str, *flags: str) -> Iterator[Process]:
-        command = ["env", *self.variables, self.path, role, "--admin-listen", "127.0.0.1:0", *flags]
+        command = ["env", *self.variables, self.path, role, "--admin-listen", free_address(), *flags]
         if role != "dev":
             command += ["--zookeeper", f"{self.addresses.zookeeper}/bench"]
         with started(command) as process:
