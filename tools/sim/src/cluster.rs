@@ -78,7 +78,7 @@ pub struct Cluster {
     pub network: SimulatedNetwork,
     /// The simulated ZooKeeper.
     pub ensemble: Ensemble,
-    /// `None` unless the scenario has backups.
+    /// `None` unless the scenario has backups or a drill.
     pub backup_store: Option<Arc<SimulatedStore>>,
     /// `None` unless the scenario has triggers.
     pub functions: Option<Arc<SimulatedFunctions>>,
@@ -129,9 +129,10 @@ impl Cluster {
             .map(|&id| (id, NodeDisks::new(id)))
             .collect();
         let (now, backups) = (TrueTime::default(), scenario.workload.backups);
-        let store = |_| SimulatedStore::new(Rng::new(seed, "backup store"), now.clone());
+        let has_store = backups.is_some() || scenario.drill.is_some();
+        let store = || SimulatedStore::new(Rng::new(seed, "backup store"), now.clone());
         let journal = backups.map(|_| SharedJournal::new(now.clone()));
-        let invariants = Invariants::new(bounds(scenario), scenario.clients_only);
+        let invariants = Invariants::new(bounds(seed, scenario), scenario.clients_only);
         let splits = scenario.workload.splits;
         if splits.is_some() {
             invariants.check_splits();
@@ -150,7 +151,7 @@ impl Cluster {
         Self {
             seed,
             functions: functions.map(Arc::new),
-            backup_store: backups.map(store).map(Arc::new),
+            backup_store: has_store.then(store).map(Arc::new),
             fewest_replicas: scenario.workload.tables.iter().map(|it| it.replicas).min(),
             has_jobs: scenario.workload.jobs,
             is_large: scenario.is_large(),

@@ -26,6 +26,7 @@
 //! | faults and their timing | [`nemesis`], [`scenario`] |
 //! | the clients' operations and their outcomes | [`workload`], crate `history` |
 //! | invariants | [`invariants`], [`archives`], [`reports`], crate `history` |
+//! | scripts that check progress under load | `drill` |
 //! | one complete run | [`run`] |
 //!
 //! # Time
@@ -55,6 +56,7 @@ pub mod archives;
 pub mod backup_store;
 pub mod cluster;
 pub mod disks;
+mod drill;
 pub mod fault;
 pub mod functions;
 pub mod host;

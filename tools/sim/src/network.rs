@@ -107,8 +107,8 @@ struct State {
     /// A host whose connections have a different quality.
     far: Option<(HostId, Quality)>,
     regions: Option<Regions>,
-    /// The bytes that were sent between regions.
-    crossed: u64,
+    /// The bytes that were sent between regions, by their receiver.
+    crossed: BTreeMap<HostId, u64>,
     events: BinaryHeap<Reverse<(u64, u64, Event)>>,
     scheduled: u64,
     hosts: BTreeMap<HostId, Host>,
@@ -162,7 +162,7 @@ impl SimulatedNetwork {
             quality: Quality::default(),
             far: None,
             regions: None,
-            crossed: 0,
+            crossed: BTreeMap::new(),
             events: BinaryHeap::new(),
             scheduled: 0,
             hosts: BTreeMap::new(),
@@ -245,7 +245,12 @@ impl SimulatedNetwork {
 
     /// How many bytes were sent between regions so far.
     pub fn crossed_bytes(&self) -> u64 {
-        self.state.lock().crossed
+        self.state.lock().crossed.values().sum()
+    }
+
+    /// How many of them were sent to this host.
+    pub fn crossed_bytes_to(&self, host: HostId) -> u64 {
+        self.state.lock().crossed.get(&host).copied().unwrap_or(0)
     }
 
     /// Stalls what a host sends on about half of its connections. Returns their number.

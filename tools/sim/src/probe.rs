@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 
 use datanode::operation::{Reply, ReplySink, Request, ShardResult};
 use datanode::wire::PeerMessage;
-use datanode::worker::{Input, Outputs, Worker};
+use datanode::worker::{ApplyJob, Input, Outputs, Worker};
 use model::{Command, NodeId, Operation, Refusal, Response, ShardId, Upkeep};
 use parking_lot::Mutex;
 
@@ -83,6 +83,7 @@ struct Seen {
     elected: BTreeMap<ShardId, (u64, HostId)>,
     lease_reads: BTreeMap<(HostId, ShardId), u64>,
     lease_reads_in_all: u64,
+    snapshots: BTreeMap<HostId, u64>,
     proposed_split: Option<(HostId, ShardId)>,
 }
 
@@ -123,8 +124,18 @@ impl Leaders {
         counted.into_iter().collect()
     }
 
-    fn look(&self, host: HostId, worker: &Worker) {
+    /// The number of whole snapshots that a node has got.
+    pub fn snapshots_for(&self, host: HostId) -> u64 {
+        self.0.lock().snapshots.get(&host).copied().unwrap_or(0)
+    }
+
+    fn look(&self, host: HostId, worker: &Worker, outputs: &Outputs) {
         let mut seen = self.0.lock();
+        for job in &outputs.apply {
+            if matches!(job, ApplyJob::Install { .. }) {
+                *seen.snapshots.entry(host).or_default() += 1;
+            }
+        }
         for (shard, replica) in worker.replicas() {
             let (term, known) = (replica.term().0, seen.elected.get(&shard));
             if replica.role() == raft::Role::Leader && known.is_none_or(|known| known.0 < term) {
@@ -370,7 +381,7 @@ impl datanode::Probe for Probe {
             disks_failed: self.disks.have_failed(),
         };
         self.invariants.turned(&turn);
-        self.leaders.look(self.host, worker);
+        self.leaders.look(self.host, worker, outputs);
         self.tamper(outputs);
     }
 }

@@ -2,6 +2,7 @@
 
 mod large;
 mod rest;
+mod scripted;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -90,6 +91,8 @@ pub fn run(seed: u64, scenario: &Scenario, print: bool) -> Report {
     let mut run = Run::new(seed, scenario, print);
     let result = if scenario.is_large() {
         run.large()
+    } else if let Some(drill) = scenario.drill {
+        run.scripted(drill)
     } else {
         run.whole()
     };
@@ -173,18 +176,10 @@ impl<'a> Run<'a> {
         // A client of backups may sleep before it notices the end.
         let asleep = work.backups.map_or(0, |it| 1000 * it.longest_rest_millis());
         self.wait("clients-end", patience + asleep, |run| run.phase() >= DONE)?;
-        let at_rest = |run: &mut Self| rest::is_at_rest(&run.cluster);
         let left = (healed + RESTS + future).saturating_sub(self.cluster.now_micros());
-        let rested = self.wait("comes-to-rest", left, at_rest);
+        let rested = self.come_to_rest(left);
         self.rested_after = self.cluster.now_micros() - healed;
-        if rested.is_err() {
-            self.cluster.look_at_rest();
-            self.check_broken()?;
-            let why = rest::why_not(&self.cluster).unwrap_or_default();
-            return Err(self.failure("comes-to-rest", why));
-        }
-        self.cluster.look_at_rest();
-        self.check_broken()?;
+        rested?;
         let (history, last) = (self.record.history(), self.record.last_state());
         if let Some(unlike) = rest::unlike_what_was_read(&self.cluster, &last, &history) {
             return Err(self.failure("items-that-exist", unlike));
@@ -196,6 +191,17 @@ impl<'a> Run<'a> {
         self.phase.store(REST, Ordering::Relaxed);
         self.wait("eventual-reads-at-rest", CLIENTS_END, |run| {
             run.phase() >= COMPARED
+        })
+    }
+
+    fn come_to_rest(&mut self, patience: u64) -> Result<(), Failure> {
+        let at_rest = |run: &mut Self| rest::is_at_rest(&run.cluster);
+        let rested = self.wait("comes-to-rest", patience, at_rest);
+        self.cluster.look_at_rest();
+        self.check_broken()?;
+        rested.map_err(|_| {
+            let why = rest::why_not(&self.cluster).unwrap_or_default();
+            self.failure("comes-to-rest", why)
         })
     }
 

@@ -2,6 +2,7 @@
 
 mod backups;
 mod disks;
+mod drills;
 mod features;
 mod jobs;
 mod large;
@@ -16,6 +17,7 @@ mod triggers;
 use datanode::ReadMode;
 use model::limits;
 
+pub use self::drills::Drill;
 use crate::fault::Kind;
 use crate::network::Regions;
 use crate::workload::{Churn, Transactions, WorkTable, Workload};
@@ -33,6 +35,8 @@ pub struct Scenario {
     /// `None`: all servers are near each other.
     pub regions: Option<Regions>,
     pub workload: Workload,
+    /// A script that replaces the workload, and decides when faults happen.
+    pub drill: Option<Drill>,
     /// The work of the clients that create and delete tables.
     pub churn: Churn,
     /// The duration of the faults, in simulated seconds.
@@ -164,6 +168,14 @@ pub fn all() -> Vec<Scenario> {
         regions::round_trips(),
         regions::full_link(),
         regions::far_home(),
+        drills::backlogs(),
+        drills::busy_expiry(),
+        drills::short_absence(),
+        drills::long_absence(),
+        drills::full_link_index(),
+        drills::full_link_backfill(),
+        drills::full_link_restore(),
+        drills::cut_link(),
         large::hundred_nodes(),
     ]
 }
@@ -188,6 +200,7 @@ fn base(name: &'static str, about: &'static str) -> Scenario {
         nodes: 3,
         routers: 2,
         regions: None,
+        drill: None,
         workload: Workload {
             tables: vec![table("work", 8)],
             clients: 8,

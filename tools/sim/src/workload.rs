@@ -117,8 +117,7 @@ pub struct Workload {
     pub purged_items: u64,
     /// Whether a client writes batches to a table of its own (see `workload::batches`).
     pub audits_batches: bool,
-    /// The clients that back up and restore their own tables (see `workload::backups`). Only with
-    /// them do routers have a backup store.
+    /// The clients that back up and restore their own tables (see `workload::backups`).
     pub backups: Option<Backups>,
     /// Clients of exports and imports take the place of those of backups (see `workload::jobs`).
     pub jobs: bool,

@@ -23,9 +23,10 @@ const BACKLOG_BYTES: usize = 4 << 20;
 /// leadership returns to the preferred leader after about a second, so that both happen often.
 pub(super) fn tuning(seed: u64, scenario: &Scenario) -> Tuning {
     let has_codes = Rng::new(seed, "codes").chance(0.875);
-    Tuning {
+    let mut tuning = Tuning {
         log_budget_bytes: 2 << 20,
         group_log_bytes: scenario.group_log_bytes,
+        catch_up_bytes: catch_up_bytes(seed, scenario),
         checkpoint_interval_millis: 2_000,
         quiesce_ticks: 30,
         store_persist_interval_millis: scenario.persist_millis,
@@ -43,6 +44,21 @@ pub(super) fn tuning(seed: u64, scenario: &Scenario) -> Tuning {
         read_mode: scenario.read_mode,
         change_log_bytes: scenario.change_log_bytes.unwrap_or(u64::MAX),
         ..Tuning::default()
+    };
+    if scenario.drill.is_some() {
+        // Commands have their full size, so that they fill a link. Searches are as slow as the links.
+        tuning.backfill_items = Tuning::default().backfill_items;
+        tuning.max_backlog_bytes = Tuning::default().max_backlog_bytes;
+        tuning.expiry_bytes_per_second = 64 << 10;
+    }
+    tuning
+}
+
+/// A drill has room for all that a node misses. Elsewhere the budget often runs out, or is empty.
+fn catch_up_bytes(seed: u64, scenario: &Scenario) -> u64 {
+    match scenario.drill {
+        Some(_) => 16 << 20,
+        None => Rng::new(seed, "catching up").between(0, 2) << 20,
     }
 }
 
@@ -56,6 +72,7 @@ pub(super) fn limits(seed: u64, scenario: &Scenario) -> Limits {
         || work.index_lookups > 0.0
         || work.purged_items > 0
         || work.course.is_some()
+        || scenario.drill.is_some()
         || scenario.is_large();
     if work.neighbours || !is_timed && Rng::new(seed, "limits").chance(0.125) {
         limits.wave = 200;
@@ -122,6 +139,9 @@ pub(super) fn timing(scenario: &Scenario) -> router::Timing {
             ..timing.backups
         };
     }
+    if scenario.drill.is_some() {
+        timing.backups.round_every = Duration::from_secs(3);
+    }
     if scenario.workload.jobs {
         // No export outlasts its copy, and an import records its progress within a file.
         timing.backups.day = Duration::from_hours(1);
@@ -152,7 +172,7 @@ pub(super) fn log_options() -> LogOptions {
 ///
 /// A group is compacted beyond `group_log_bytes`, or beyond four times that while a follower
 /// receives a snapshot. Compaction frees stretches of 64 KiB; the first and the last stretch may be
-/// needed in part.
+/// needed in part. The budget for members that lag comes on top.
 ///
 /// Entries that are not yet applied and durable are needed too. Their size is limited by what a
 /// node accepts while its disks are slow.
@@ -160,7 +180,7 @@ pub(super) fn log_options() -> LogOptions {
 /// The log rewrites entries that pin old segments once the files exceed three times the needed
 /// bytes plus three segments. Of these segments, one is active and one is spare. A separate reserve
 /// allows a start on a full disk.
-pub(super) fn bounds(scenario: &Scenario) -> Bounds {
+pub(super) fn bounds(seed: u64, scenario: &Scenario) -> Bounds {
     let work = &scenario.workload;
     let tables = work.tables.iter().map(|table| u64::from(table.shards));
     let churned = work.churners * (scenario.churn.names + 1) * u64::from(scenario.churn.shards);
@@ -181,6 +201,7 @@ pub(super) fn bounds(scenario: &Scenario) -> Bounds {
     let groups = children + tables.sum::<u64>() + churned + items + things + purged + backed_up;
     let backlog_bytes = 2 * BACKLOG_BYTES as u64;
     let live_bytes = groups * (4 * scenario.group_log_bytes + 2 * (64 << 10)) + backlog_bytes;
+    let live_bytes = live_bytes + catch_up_bytes(seed, scenario);
     Bounds {
         live_bytes,
         log_bytes: 3 * live_bytes + 6 * log_options().segment_bytes,

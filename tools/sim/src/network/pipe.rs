@@ -127,7 +127,7 @@ impl State {
             pipe.bytes += bytes.len();
             if let Some(rate) = pipe.rate {
                 pipe.free_at += bytes.len() as u64 * 1_000_000 / rate;
-                self.crossed += bytes.len() as u64;
+                *self.crossed.entry(to).or_default() += bytes.len() as u64;
             }
         }
         let behind = pipe.under_way.back().map_or(0, |(due, _)| *due);

@@ -1,4 +1,4 @@
-//! Scenarios for backups and point-in-time restore. Only they have a backup store.
+//! Scenarios for backups and point-in-time restore.
 
 use super::{Scenario, base, everything, table};
 use crate::fault::Kind;
