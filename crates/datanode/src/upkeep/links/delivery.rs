@@ -38,16 +38,18 @@ async fn unless_stuck<F: Future<Output = Option<Answer>>>(
         loop {
             sleep(ATTEMPT).await;
             let begun = Instant::now();
-            let result = Box::pin(probe(limit))
-                .await
-                .map(|it| it.result.map_err(|error| error.reason));
+            let answer = Box::pin(probe(limit)).await;
+            let has_leader = answer.as_ref().is_some_and(|it| it.leader.is_some());
+            let result = answer.map(|it| it.result.map_err(|error| error.reason));
+            // A leader that hands its shard over refuses new commands, but commits those that it has.
+            let hands_over = has_leader && matches!(result, Some(Err(Reason::NoLeader)));
             // A probe whose time ends in a queue is refused as if there were no leader.
             let is_busy = begun.elapsed() + GRACE >= limit
                 || matches!(
                     result,
                     None | Some(Err(Reason::Overloaded | Reason::OutcomeUnknown))
                 );
-            if !is_busy {
+            if !is_busy && !hands_over {
                 return sleep(GRACE).await;
             }
             limit = (2 * limit).min(LONGEST_ATTEMPT);

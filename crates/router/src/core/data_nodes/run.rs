@@ -18,6 +18,10 @@ use rpc::{Answer, Outcome, Standing};
 
 /// An attempt of bulk work gets so many times the usual timeout.
 const BULK_FACTOR: u32 = 10;
+/// Between regions, a write of this size counts as under way while its connection lasts.
+const LARGE_WRITE_BYTES: usize = 4 << 10;
+/// The budget can hardly pay for a write of this size, so that counts as under way only for this long.
+const HUGE_WRITE: (usize, Duration) = (64 << 10, Duration::from_secs(3));
 
 #[derive(Debug)]
 pub(crate) struct Request<'a> {
@@ -225,7 +229,9 @@ impl DataNodes {
                     Event::Ended(node, outcome)
                 }
                 () = &mut alarm => {
-                    policy.observe(start.elapsed(), |it| self.is_working(request.kind(), it));
+                    policy.observe(start.elapsed(), |it| {
+                        self.is_working(request.kind(), it) || self.is_under_way(&request, it)
+                    });
                     if let Some(silent) = asked.take_if(|_| !policy.is_worked_on()) {
                         self.leaders.forget(request.shard, silent);
                     }
@@ -238,6 +244,17 @@ impl DataNodes {
     fn is_working(&self, kind: Kind, owed: Owed) -> bool {
         let silence = self.repeats.longest_silence(kind, owed);
         !self.pool.is_suspect(owed.node, silence) && self.repeats.is_queued(kind, owed)
+    }
+
+    /// No success shows the queue of a link when a burst begins, or once it outlasts all deadlines.
+    fn is_under_way(&self, request: &Request<'_>, owed: Owed) -> bool {
+        let (bytes, time) = (command_bytes(&request.operation), Duration::MAX);
+        let mut replicas = self.pool.standings(request.replicas, Instant::now(), time);
+        bytes >= LARGE_WRITE_BYTES
+            && (bytes < HUGE_WRITE.0 || owed.waited < HUGE_WRITE.1)
+            && !self.pool.is_suspect(owed.node, time)
+            && replicas.any(|it| it.is_distant())
+            && !mutant!(SlowWritesRepeated)
     }
 
     /// If reads have used up the budget, further requests should wait in the router.
