@@ -104,6 +104,8 @@ impl Feeder<'_> {
         if !mutant!(BackfillOvertakesChanges) {
             self.held.send_modify(|held| *held = held.and(Some(before)));
             self.until_sent(before).await;
+            // After the step's turn, the change P is on its way, and would shut the entries out.
+            (*self.held.borrow())?;
         }
         let table = self.links.tables.borrow().get(&self.table).cloned()?;
         let mut by_shard: BTreeMap<ShardId, Vec<IndexWrite>> = BTreeMap::new();
