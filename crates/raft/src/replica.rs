@@ -196,6 +196,7 @@ impl Replica {
         self.check(result);
     }
 
+    #[allow(clippy::too_many_lines)] // One short arm for each message.
     fn receive(&mut self, message: Message) -> Result<(), Broken> {
         let Message {
             from, term, body, ..

@@ -30,7 +30,7 @@ impl LogSize {
     pub(crate) fn of(log: &LogReader, shard: ShardId) -> Self {
         let mut size = Self::default();
         log.visit_records(shard, |index, term, bytes| {
-            size.append(Index(index), Term(term), bytes)
+            size.append(Index(index), Term(term), bytes);
         });
         size
     }

@@ -147,8 +147,8 @@ impl Replica {
             if follower.stalled_at_heartbeat(self.time.now) && !mutant!(LostAppendNotResent) {
                 // An empty append after the last entry sent shows whether all of them arrived.
                 let previous_index = follower.next.previous();
-                let sent = Some(follower.last_sent).filter(|it| it.index == previous_index);
-                let term = self.log.term_at(previous_index).or(sent.map(|it| it.term));
+                let end = Some(follower.last_sent).filter(|it| it.index == previous_index);
+                let term = self.log.term_at(previous_index).or(end.map(|it| it.term));
                 if let Some(previous_term) = term {
                     let (entries, committed) = (Vec::new(), self.log.committed());
                     send(Body::Append {

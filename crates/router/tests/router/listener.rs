@@ -133,7 +133,7 @@ fn occupy(scheduler: &Scheduler) -> JoinSet<()> {
             let _turn = scheduler
                 .turn(&applicant, flow, Cost::Known(100), 0, deadline)
                 .await;
-            std::future::pending().await
+            std::future::pending::<()>().await;
         }
     };
     (0..1000).map(hold).collect()
