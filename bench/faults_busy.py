@@ -98,7 +98,9 @@ class Bench:
         for server in self.steady:
             server.check_running()
         metrics, (then, before) = Metrics(*self.cluster.running), self.counted
-        self.counted = now, puts = time.monotonic(), sum(metrics.all("requests_total", '(?i)"put.*"ok"'))
+        # The third server's counters begin again when it starts.
+        puts = sum(Metrics(*self.steady).all("requests_total", '(?i)"put.*"ok"'))
+        self.counted = (now := time.monotonic()), puts
         # The first server has each item twice: in the table and in the index.
         items = metrics.all("items")[0] / 2
         current = sum(metrics.all("replicas", '"(leader|follower)"'))
@@ -131,10 +133,13 @@ class Bench:
         report(f"{name:<24} {served.per_second:>6,.0f} puts/s, {served.failed} failed, until second {self.now():.0f}")
 
     def find_levels(self) -> None:
+        # The first puts are cheaper, because neither TTL nor compaction has begun.
+        with flooding(self.flood):
+            time.sleep(self.seconds)
         # The time includes the work that the puts leave for the index and the trigger.
         begun = self.now()
         with flooding(self.flood) as served:
-            time.sleep(self.seconds / 3)
+            time.sleep(self.seconds)
         self.watch(self.recovery_seconds, lambda: max(self.sample().values[it] for it in ("index", "trigger")) < 1)
         self.flood = self.flood._replace(rate=max(1, served.count / (self.now() - begun) / 2))
         report(f"highest load: {2 * self.flood.rate:,.0f} puts/s, and {served.per_second:,.0f} for a short time")
