@@ -447,6 +447,12 @@ catalogue! {
         needs: "a start with MINIDYNAMO_COMPATIBLE_WITH after all processes ran without it",
         caught_by: Test("coordination"),
     }
+    UnknownMajorityIgnored "unknown-majority-ignored" {
+        mistake: "A leader uses its own level although it knows that of no majority.",
+        violates: "an upgrade stops no shard",
+        needs: "ZooKeeper loses its records of nodes during an upgrade",
+        caught_by: Test("datanode"),
+    }
     LevelUnchecked "level-unchecked" {
         mistake: "A leader uses a level that a member of its group does not know.",
         violates: "no replica stops",

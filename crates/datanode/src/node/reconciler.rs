@@ -361,9 +361,8 @@ impl Reconciler {
             members, levels, ..
         } = &mut self.known;
         let entries = listing.entries.iter();
-        *levels = entries
-            .map(|(&id, member)| (id, member.value.level))
-            .collect();
+        // A node whose record is damaged or gone keeps its last known level.
+        levels.extend(entries.map(|(&id, member)| (id, member.value.level)));
         // Keep the last known address of a node whose record is damaged.
         members.retain(|&id, _| listing.is_unreadable(&Node::Member(id)));
         let entries = listing.entries.into_iter();

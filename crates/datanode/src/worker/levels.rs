@@ -1,5 +1,9 @@
 //! A leader uses a [`Level`] only when all members of its group know it. A replica can't skip a log
 //! entry that it does not understand, so it would have to stop.
+//!
+//! A forgotten node announces no level, but is a member until it is replaced. Indexes, backups and TTL
+//! must go on meanwhile, so such members don't count if they are a minority. If one returns with an
+//! older version, only its replica stops.
 
 use std::collections::BTreeMap;
 
@@ -15,23 +19,41 @@ impl Levels {
         self.0.get(&NodeId(member.node)).copied()
     }
 
+    /// The lowest level of these members, and a node that has it.
+    fn lowest(&self, members: impl Iterator<Item = Member>) -> Option<(Level, NodeId)> {
+        let (mut known, mut unknown, mut lead) = (None, None, 0);
+        for member in members {
+            let node = NodeId(member.node);
+            if let Some(level) = self.of(member) {
+                known = known.into_iter().chain([(level, node)]).min();
+                lead += 1;
+            } else {
+                unknown = Some((Level::default(), node));
+                lead -= 1;
+            }
+        }
+        let unknown = unknown.filter(|_| lead <= 0 && !mutant!(UnknownMajorityIgnored));
+        known
+            .into_iter()
+            .chain(unknown)
+            .min()
+            .filter(|_| !mutant!(LevelUnchecked))
+    }
+
     /// The highest level that all these members know.
     pub(super) fn common(&self, members: impl Iterator<Item = Member>) -> Level {
-        let levels = members.map(|member| self.of(member).unwrap_or_default());
-        let lowest = levels.min().filter(|_| !mutant!(LevelUnchecked));
-        lowest.unwrap_or(Level::CURRENT)
+        self.lowest(members).map_or(Level::CURRENT, |it| it.0)
     }
 
     /// Fails with the reason unless all these members know a level.
     pub(super) fn check(
         &self,
         level: Level,
-        mut members: impl Iterator<Item = Member>,
+        members: impl Iterator<Item = Member>,
     ) -> Result<(), String> {
-        match members.find(|member| self.of(*member).unwrap_or_default() < level) {
-            Some(old) if !mutant!(LevelUnchecked) => Err(level.advise(&format!(
-                "data node {} runs an older version: upgrade it first",
-                NodeId(old.node)
+        match self.lowest(members) {
+            Some((lowest, node)) if lowest < level => Err(level.advise(&format!(
+                "data node {node} runs an older version: upgrade it first"
             ))),
             _ => Ok(()),
         }
@@ -52,6 +74,22 @@ impl Levels {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn members_without_a_level_count_unless_they_are_a_minority() {
+        let members = Membership::new([1, 2, 3].map(raft::ReplicaId));
+        for (known, expected) in [(2, Level::CURRENT), (1, Level::FIRST), (0, Level::FIRST)] {
+            let levels = Levels((1..=known).map(|it| (NodeId(it), Level::CURRENT)).collect());
+            assert_eq!(levels.common(members.members()), expected, "the level");
+        }
+    }
+
+    #[cfg(feature = "mutants")]
+    #[test]
+    fn the_mutant_is_noticed() {
+        let test = members_without_a_level_count_unless_they_are_a_minority;
+        mutants::assert_noticed(mutants::Mutant("UnknownMajorityIgnored"), test, "the level");
+    }
 
     #[test]
     fn a_single_member_uses_only_the_level_that_it_announces() {
