@@ -1,5 +1,7 @@
 //! Replicas that have lost items, although all their reads succeed.
 
+use std::time::Duration;
+
 use api::v1::{FileChecks, RecoverShardRequest, SplitShardRequest};
 use model::{Key, ShardId};
 use storage::keys;
@@ -8,6 +10,14 @@ use storage::state::{Batch, StateStore as _};
 
 use crate::support::cluster::{Client, Cluster};
 use crate::support::{eventually, within};
+
+/// If a call fails between a withdrawn replica's stop and the start of its successor, it counts as
+/// any stopped replica. Its replacement then waits a minute by default.
+async fn start_router(cluster: &Cluster) -> Client {
+    let mut options = cluster.options();
+    options.timing.replace_stopped_after = Duration::from_secs(5);
+    Client::start(options).await
+}
 
 /// Creates a table with the items `kept` and `lost`, and takes the second from so many nodes.
 /// Returns the batch that brings it back.
@@ -44,7 +54,7 @@ async fn is_verified(router: &Client) -> bool {
 /// The first node has a withdrawn replica, and the third is down.
 async fn with_withdrawn() -> (Cluster, Client) {
     let mut cluster = Cluster::start(3).await;
-    let router = cluster.router().await;
+    let router = start_router(&cluster).await;
     lose_item(&cluster, &router, 1).await;
     // Its replacement must wait for this node.
     cluster.nodes[2].stop().await;
@@ -111,7 +121,7 @@ async fn a_wrong_replica_votes_but_serves_nothing_even_after_a_restart() {
 #[tokio::test]
 async fn wrong_replicas_serve_on_until_one_passes() {
     let cluster = Cluster::start(3).await;
-    let router = cluster.router().await;
+    let router = start_router(&cluster).await;
     let cure = lose_item(&cluster, &router, 3).await;
     assert!(!is_verified(&router).await);
     eventually("each has asked its peers", async || {
@@ -130,12 +140,12 @@ async fn wrong_replicas_serve_on_until_one_passes() {
         shard: 0,
         at: Some(1 << 63),
     };
-    let refusal = router
-        .operator()
-        .split_shard(within(router.deadline, split))
-        .await
-        .unwrap_err();
-    assert!(refusal.message().contains("damaged replica"), "{refusal}");
+    eventually("the refusal of a split says why", async || {
+        let request = within(router.deadline, split.clone());
+        let refusal = router.operator().split_shard(request).await.unwrap_err();
+        refusal.message().contains("damaged replica")
+    })
+    .await;
     assert!(router.get("people", "kept").await.unwrap().is_some());
 
     cluster.nodes[0].store.write(cure).unwrap();
@@ -149,7 +159,6 @@ async fn wrong_replicas_serve_on_until_one_passes() {
 #[cfg(feature = "mutants")]
 mod noticed {
     use std::sync::Arc;
-    use std::time::Duration;
 
     use mutants::{Mutant, assert_noticed};
     use storage::state::{LsmOptions, LsmStore};
@@ -168,7 +177,7 @@ mod noticed {
         });
         let store = Arc::new(store.unwrap());
         cluster.nodes[0].restart_on(store.clone()).await;
-        let (router, mut items) = (cluster.router().await, 0);
+        let (router, mut items) = (start_router(&cluster).await, 0);
         router.create("people", 1).await.unwrap();
         while store.activity().compacted_bytes == 0 {
             router
