@@ -17,6 +17,7 @@ mod mutant;
 
 mod authority;
 mod certificates;
+mod handshakes;
 mod identity;
 mod network;
 mod pem;

@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsAcceptor;
 use tracing::warn;
 
+use crate::handshakes::{Handshakes, LONGEST_WAIT};
 use crate::stream::Lazy;
 use crate::{Certificates, MEMBER, trust};
 
@@ -50,6 +51,7 @@ struct Shared {
     allows_plaintext: bool,
     /// Each open plaintext connection to a port for members has a clone.
     plaintext: Arc<()>,
+    handshakes: Handshakes,
     logged: Mutex<Option<Instant>>,
 }
 
@@ -68,6 +70,7 @@ impl Secured {
             admits,
             allows_plaintext,
             plaintext: Arc::default(),
+            handshakes: Handshakes::default(),
             logged: Mutex::default(),
         }))
     }
@@ -142,7 +145,7 @@ impl Listen for Listener {
         Poll::Ready(Ok(socket.layered(|stream, connection| {
             let opening = async move {
                 timeout(
-                    HANDSHAKE_TIMEOUT,
+                    LONGEST_WAIT + HANDSHAKE_TIMEOUT,
                     shared.accept(stream, &connection, has_http2),
                 )
                 .await?
@@ -169,6 +172,7 @@ impl Shared {
             ));
         };
         if first == HANDSHAKE {
+            self.handshakes.admit(&mut stream).await?;
             let identity = self.certificates.identity();
             let config = match self.admits {
                 Admits::Members => &identity.for_members,
@@ -176,7 +180,7 @@ impl Shared {
                 Admits::Clients => &identity.for_clients,
             };
             let accepting = TlsAcceptor::from(Arc::clone(config)).accept(stream);
-            match accepting.into_fallible().await {
+            match self.handshakes.timed(accepting.into_fallible()).await {
                 Ok(stream) => {
                     connection.set_encrypted();
                     Ok(Box::new(stream))

@@ -7,14 +7,17 @@ use std::task::{Context, Poll, ready};
 
 use environment::Stream;
 use futures::future::BoxFuture;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
+
+/// More than the first message of a usual handshake.
+const AHEAD_BYTES: usize = 4096;
 
 /// A stream whose handshake runs in the task that serves the connection. So a handshake that stalls
 /// does not delay the listener.
 pub(crate) struct Lazy {
     state: State,
-    /// A byte that was taken from the stream, and is read again first.
-    unread: Option<u8>,
+    /// Bytes that were taken from the stream, and are read again first.
+    unread: Vec<u8>,
     /// Lets its owner count the open streams.
     counted: Option<Arc<()>>,
 }
@@ -29,7 +32,7 @@ impl Lazy {
     pub(crate) fn opening(open: BoxFuture<'static, io::Result<Box<dyn Stream>>>) -> Self {
         Self {
             state: State::Opening(open),
-            unread: None,
+            unread: Vec::new(),
             counted: None,
         }
     }
@@ -37,7 +40,7 @@ impl Lazy {
     pub(crate) fn open(stream: Box<dyn Stream>, unread: Option<u8>) -> Self {
         Self {
             state: State::Open(stream),
-            unread,
+            unread: unread.into_iter().collect(),
             counted: None,
         }
     }
@@ -46,6 +49,18 @@ impl Lazy {
     pub(crate) fn holding(mut self, counter: Arc<()>) -> Self {
         self.counted = Some(counter);
         self
+    }
+
+    /// Resolves if the peer closes its side within [`AHEAD_BYTES`]. No byte is lost.
+    pub(crate) async fn ended(&mut self) {
+        while let State::Open(stream) = &mut self.state
+            && self.unread.len() < AHEAD_BYTES
+        {
+            if !matches!(stream.read_buf(&mut self.unread).await, Ok(1..)) {
+                return;
+            }
+        }
+        std::future::pending::<()>().await;
     }
 
     fn poll_open(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Pin<&mut dyn Stream>>> {
@@ -67,8 +82,10 @@ impl AsyncRead for Lazy {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if let Some(byte) = self.unread.take_if(|_| buffer.remaining() > 0) {
-            buffer.put_slice(&[byte]);
+        if !self.unread.is_empty() {
+            let count = self.unread.len().min(buffer.remaining());
+            let rest = self.unread.split_off(count);
+            buffer.put_slice(&std::mem::replace(&mut self.unread, rest));
             return Poll::Ready(Ok(()));
         }
         match ready!(ready!(self.poll_open(cx))?.poll_read(cx, buffer)) {

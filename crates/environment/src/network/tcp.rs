@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::Sleep;
 
 use super::connections::Connections;
@@ -22,6 +22,10 @@ const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 const PAUSE: Duration = Duration::from_millis(100);
 /// The pause while closed connections release their descriptors.
 const SHORT_PAUSE: Duration = Duration::from_millis(5);
+
+/// So many new connections may wait in the kernel. Clients that time out all connect again at once,
+/// and one that finds no room loses a second.
+const BACKLOG: u32 = 4096;
 
 /// All accepted connections of this process.
 static CONNECTIONS: LazyLock<Arc<Connections>> = LazyLock::new(|| Arc::new(Connections::new(None)));
@@ -47,7 +51,13 @@ impl Network for Tcp {
             if cfg!(target_os = "macos") && crate::is_taken(address) {
                 return Err(io::ErrorKind::AddrInUse.into());
             }
-            let listener = TcpListener::bind(address).await?;
+            let socket = match address {
+                SocketAddr::V4(_) => TcpSocket::new_v4()?,
+                SocketAddr::V6(_) => TcpSocket::new_v6()?,
+            };
+            socket.set_reuseaddr(true)?;
+            socket.bind(address)?;
+            let listener = socket.listen(BACKLOG)?;
             Ok(Incoming::new(Listener::new(
                 listener,
                 Arc::clone(&CONNECTIONS),

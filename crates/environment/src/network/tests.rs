@@ -283,3 +283,15 @@ async fn a_name_whose_addresses_all_fail_is_an_error_at_once() {
     assert_eq!(error.kind(), io::ErrorKind::NotFound);
     assert!(begin.elapsed().is_zero());
 }
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_burst_of_connections_can_wait_to_be_accepted() {
+    let allowed = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap_or_default();
+    let incoming = Tcp.listen(([127, 0, 0, 1], 0).into()).await.unwrap();
+    let address = incoming.local_addr().unwrap();
+    // A connection that its client has closed keeps its place.
+    for _ in 0..allowed.trim().parse().unwrap_or(128).min(500) {
+        std::net::TcpStream::connect_timeout(&address, Duration::from_secs(20)).unwrap();
+    }
+}
