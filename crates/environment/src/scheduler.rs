@@ -59,6 +59,11 @@ trait Waiter {
         false
     }
 
+    /// A number that the waiting parts of one request share, if there are several.
+    fn batch(&self) -> Option<usize> {
+        None
+    }
+
     /// Notes that it gets its turn.
     fn begin(&self) {}
 }
@@ -75,6 +80,11 @@ impl Waiter for Request {
 
     fn has_begun(&self) -> bool {
         self.has_begun.load(Relaxed)
+    }
+
+    fn batch(&self) -> Option<usize> {
+        // The applicant has one reference, and each waiting part has one.
+        (Arc::strong_count(&self.has_begun) > 2).then(|| Arc::as_ptr(&self.has_begun).addr())
     }
 
     fn begin(&self) {

@@ -145,7 +145,7 @@ impl<R: Waiter, B: Waiter> Policy<R, B> {
         let is_new_period = self.period_began.is_none_or(|at| now >= at + PERIOD);
         if is_new_period {
             self.period_began = Some(now);
-            self.own = self.queues.end_period();
+            self.own = self.queues.end_period(Demand(self.all.0 & !self.own.0));
         }
         // Judging a new flow takes up to two periods, in which its requests would be slow.
         let (newcomers, before) = (std::mem::take(&mut self.queues.newcomers), self.all);

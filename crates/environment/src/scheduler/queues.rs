@@ -28,6 +28,9 @@ const MOST_PERIODS_ON_WIRE: f64 = 1.5;
 const RESERVE: u64 = 4;
 /// A flow is a flood if it asks for more waves than this in a period.
 const FLOOD: u64 = 7;
+/// With more waves than this, a flow that floods another router is no light client here. Otherwise
+/// an application would hold itself back there, and so keep that router's queue long for good.
+const PART_OF_FLOOD: u64 = 2;
 /// A flood still counts for this many periods after its end.
 const FLOOD_PERIODS: u64 = 3;
 /// A slow success counts for this many periods.
@@ -121,6 +124,8 @@ struct Allowance {
 struct Queue<W> {
     /// By place. The places take turns.
     waiting: BTreeMap<u64, VecDeque<Queued<W>>>,
+    /// While clients are leaving, the other parts of the batches in the last waves. They go first.
+    begun: VecDeque<Queued<W>>,
     departures: Departures,
     next_place: u64,
     length: usize,
@@ -135,17 +140,19 @@ struct Queue<W> {
     /// The cost of this period's requests.
     asked: u64,
     /// These three are periods.
-    born: u64,
     used: u64,
     flooded: Option<u64>,
+    /// It is no light client up to this one.
+    suspect_until: u64,
     /// Until this period, its old requests are known to succeed in the end.
     slow_until: u64,
 }
 
-impl<W> Queue<W> {
+impl<W: Waiter> Queue<W> {
     fn new(period: u64) -> Self {
         Self {
             waiting: BTreeMap::new(),
+            begun: VecDeque::new(),
             departures: Departures::default(),
             next_place: 0,
             length: 0,
@@ -155,9 +162,9 @@ impl<W> Queue<W> {
             debt: 0,
             spent: 0,
             asked: 0,
-            born: period,
             used: period,
             flooded: None,
+            suspect_until: period,
             slow_until: 0,
         }
     }
@@ -169,8 +176,8 @@ impl<W> Queue<W> {
         }
     }
 
-    fn has_flooded(&self, periods: u64, period: u64) -> bool {
-        self.flooded.is_some_and(|at| period - at <= periods)
+    fn is_flood(&self, period: u64) -> bool {
+        self.flooded.is_some_and(|at| period - at <= FLOOD_PERIODS)
     }
 
     fn rests(&self, allowance: Allowance) -> bool {
@@ -186,7 +193,7 @@ impl<W> Queue<W> {
     fn begin(&mut self, cost: u64, allowance: Allowance, period: u64) {
         self.under_way += cost;
         if let Some(last) = allowance.last
-            && self.has_flooded(FLOOD_PERIODS, period)
+            && self.is_flood(period)
         {
             // It can save up for two ticks.
             self.spent = self.spent.max(allowance.total.saturating_sub(2 * last)) + cost;
@@ -194,11 +201,14 @@ impl<W> Queue<W> {
     }
 
     /// Takes the requests of the next place, and of further ones while the wave is small.
-    fn take_wave(&mut self, size: u64, period: u64) -> Vec<(u64, W)>
-    where
-        W: Waiter,
-    {
+    fn take_wave(&mut self, size: u64, period: u64) -> Vec<(u64, W)> {
         let (mut wave, mut total) = (Vec::new(), 0);
+        while total < size
+            && let Some(part) = self.begun.pop_front()
+        {
+            total += self.add_to(&mut wave, part);
+        }
+        let first_new = wave.len();
         while total <= size / 2 {
             let places = self.waiting.range(self.next_place..).chain(&self.waiting);
             let Some(place) = places.map(|(place, _)| *place).next() else {
@@ -207,21 +217,59 @@ impl<W> Queue<W> {
             self.next_place = place.wrapping_add(1);
             let mut requests = self.waiting.remove(&place).unwrap_or_default();
             while total < size
-                && let Some(Queued { cost, waiter, .. }) =
-                    self.departures.take_next(&mut requests, period)
+                && let Some(request) = self.departures.take_next(&mut requests, period)
             {
-                self.length -= 1;
-                if !waiter.has_left() {
-                    waiter.begin();
-                    total += self.estimate(cost);
-                    wave.push((self.estimate(cost), waiter));
-                }
+                total += self.add_to(&mut wave, request);
             }
             if !requests.is_empty() {
                 self.waiting.insert(place, requests);
             }
         }
+        if self.departures.are_recent(period) {
+            self.gather(
+                &wave[first_new..]
+                    .iter()
+                    .filter_map(|it| it.1.batch())
+                    .collect(),
+            );
+        }
         wave
+    }
+
+    /// Returns the cost that it adds.
+    fn add_to(&mut self, wave: &mut Vec<(u64, W)>, request: Queued<W>) -> u64 {
+        self.length -= 1;
+        if request.waiter.has_left() {
+            return 0;
+        }
+        let cost = self.estimate(request.cost);
+        request.waiter.begin();
+        wave.push((cost, request.waiter));
+        cost
+    }
+
+    /// Lets these batches end before further ones begin. Otherwise their parts would pile up at the
+    /// busiest place. Also forgets those that have left, which keeps the next search short.
+    fn gather(&mut self, batches: &BTreeSet<usize>) {
+        if batches.is_empty() {
+            return;
+        }
+        self.waiting.retain(|_, requests| {
+            for request in std::mem::take(requests) {
+                if request.waiter.has_left() {
+                    self.length -= 1;
+                } else if request
+                    .waiter
+                    .batch()
+                    .is_some_and(|it| batches.contains(&it))
+                {
+                    self.begun.push_back(request);
+                } else {
+                    requests.push_back(request);
+                }
+            }
+            !requests.is_empty()
+        });
     }
 }
 
@@ -298,7 +346,7 @@ impl<W: Waiter> Queues<W> {
         if queue.length > 0 || queue.rests(self.allowance) || queue.is_backed_up(room, period) {
             return None;
         }
-        let is_flood = queue.has_flooded(FLOOD_PERIODS, period);
+        let is_flood = queue.is_flood(period);
         let part = if is_flood { self.wave / 2 } else { self.wave };
         let is_modest = queue.under_way + cost <= part;
         let way = if is_modest && self.in_reserve.total() < RESERVE * part {
@@ -421,8 +469,8 @@ impl<W: Waiter> Queues<W> {
         }
     }
 
-    /// Begins the next period, and says which clients there are.
-    pub(super) fn end_period(&mut self) -> Demand {
+    /// Begins the next period, and says which clients there are. Other routers have floods `elsewhere`.
+    pub(super) fn end_period(&mut self, elsewhere: Demand) -> Demand {
         let (period, wave, mut demand) = (self.period, self.wave, Demand::NONE);
         self.flooded.clear();
         self.usually_finished = self
@@ -432,13 +480,22 @@ impl<W: Waiter> Queues<W> {
         self.usually_on_wire = self.usually_on_wire.midpoint(on_wire);
         self.flows.retain(|flow, queue| {
             let backlog = queue.length as u64 * queue.usual.unwrap_or(0);
-            if std::mem::take(&mut queue.asked).max(backlog) > FLOOD * wave {
+            let asked = std::mem::take(&mut queue.asked).max(backlog);
+            if asked > FLOOD * wave {
                 queue.flooded = Some(period);
             }
-            if queue.has_flooded(FLOOD_PERIODS, period) {
+            let most = if elsewhere.contains(flow.as_flood()) {
+                PART_OF_FLOOD
+            } else {
+                FLOOD
+            };
+            if asked > most * wave {
+                queue.suspect_until = period + SUSPECT_PERIODS;
+            }
+            if queue.is_flood(period) {
                 self.flooded.insert(flow.lane);
                 demand = demand | Demand::CLIENTS | flow.as_flood();
-            } else if queue.born < period && !queue.has_flooded(SUSPECT_PERIODS, period) {
+            } else if period > queue.suspect_until {
                 demand = demand | Demand::CLIENTS | Demand::LIGHT;
             } else if queue.used == period {
                 demand = demand | Demand::CLIENTS;

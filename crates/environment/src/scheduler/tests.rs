@@ -165,6 +165,24 @@ async fn a_light_client_of_another_router_narrows_the_window_until_it_leaves() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_part_of_a_flood_at_another_router_is_no_light_client() {
+    for (tenant, cost, is_light) in [(10, 500, false), (20, 500, true), (10, 100, true)] {
+        let mut rig = Rig::new();
+        rig.repeat(1, |scheduler| async move {
+            scheduler.hear_node(Demand::CLIENTS | Demand::flood(10));
+            sleep(10 * MILLI).await;
+        });
+        rig.clients(1, tenant, (cost, cost));
+        sleep(3 * SECOND).await;
+        assert_eq!(
+            rig.scheduler.demand_for_nodes().has_light_clients(),
+            is_light,
+            "{tenant} {cost}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_flood_makes_room_at_the_first_request_of_another_client() {
     let mut rig = Rig::full();
     rig.clients(50, 10, (500, 500));

@@ -44,7 +44,10 @@ async fn request(scheduler: Scheduler, client: Client, parts: u64) -> Option<Dur
         })),
         Client::Cancels => limit = SECOND,
     }
-    let served = timeout(limit, join_all((0..parts).map(part))).await.ok()?;
+    // Most parts are at one place, so the other one could begin more requests than end.
+    let served = timeout(limit, join_all((0..parts).map(|it| part(it.min(1)))))
+        .await
+        .ok()?;
     served.iter().all(Option::is_some).then(|| begun.elapsed())
 }
 
@@ -114,8 +117,8 @@ fn old_requests_hold_a_flow_back_only_if_they_succeed_and_clients_leave() {
         let mut queues = queues::Queues::<Request>::new(WAVE, WAVE, WAVE);
         let cost = Cost::Known(WAVE);
         let [mut first, _second] = [(); 2].map(|()| queues.pass(flow(1), cost).unwrap());
-        queues.end_period();
-        queues.end_period();
+        queues.end_period(Demand::NONE);
+        queues.end_period(Demand::NONE);
         first.has_succeeded = has_succeeded;
         queues.finish(&first);
         if has_left {
