@@ -12,6 +12,11 @@ use tokio::time::{Instant, timeout};
 const PARTS: u32 = 4;
 /// The longest single wait. The other side must see progress.
 const LONGEST_WAIT: Duration = Duration::from_secs(1);
+/// Below this rate, a snapshot has large chunks even beside light clients. On a full machine each
+/// chunk waits for a core, however small it is.
+const LEAST_BYTES_PER_SECOND: u64 = 8 << 20;
+/// Even a slow link must carry this within the time limit of a chunk.
+const LARGE_CHUNK_BYTES: usize = 256 << 10;
 
 /// See the [module](self).
 pub(crate) struct Pace {
@@ -30,6 +35,15 @@ impl Pace {
     /// Waits before a chunk. After `None` the chunk goes on without a slice.
     pub(crate) async fn slice(&mut self, scheduler: &Scheduler) -> Option<Slice> {
         self.wait(scheduler.background(Priority::Repair)).await
+    }
+
+    /// The size of the next chunk, after so many bytes were `sent`.
+    pub(super) fn chunk_bytes(&self, scheduler: &Scheduler, sent: u64, most: usize) -> usize {
+        if sent / LEAST_BYTES_PER_SECOND < self.begun.elapsed().as_secs() {
+            most.min(LARGE_CHUNK_BYTES)
+        } else {
+            scheduler.slice_bytes(most)
+        }
     }
 
     async fn wait<T>(&mut self, turn: impl Future<Output = T>) -> Option<T> {
@@ -54,5 +68,15 @@ mod tests {
         }
         let millis = pace.begun.elapsed().as_millis();
         assert!((3900..4100).contains(&millis), "{millis}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn beside_light_clients_only_a_slow_snapshot_has_large_chunks() {
+        let (pace, scheduler) = (Pace::new(), Scheduler::default());
+        tokio::time::advance(Duration::from_secs(10)).await;
+        scheduler.hear_router(environment::Demand(u64::MAX));
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        let sizes = [79, 80].map(|mib| pace.chunk_bytes(&scheduler, mib << 20, 1 << 20));
+        assert_eq!(sizes, [256 << 10, 32 << 10]);
     }
 }

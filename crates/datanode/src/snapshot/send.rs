@@ -187,7 +187,7 @@ impl Sender {
                 Err(_) => return Err("the follower does not accept data".to_owned()),
             }
             let _slice = pace.slice(&self.scheduler).await;
-            let chunk_bytes = self.scheduler.slice_bytes(self.chunk_bytes);
+            let chunk_bytes = pace.chunk_bytes(&self.scheduler, sent, self.chunk_bytes);
             let look = (sent >= looked + LOOK_BYTES).then(|| self.store.clone());
             looked = if look.is_some() { sent } else { looked };
             let read = self.read(move || {
