@@ -76,6 +76,9 @@ pub(super) struct Planner {
     lost: BTreeSet<NodeId>,
     /// Replicas that are stopped or missing.
     damaged: Since<(ShardId, NodeId)>,
+    /// Replicas with a hole. A withdrawn one no longer reports it once it has stopped, so it stays
+    /// here until its successor begins.
+    holes: BTreeSet<(ShardId, NodeId)>,
     /// New replicas of shards that have a leader.
     arriving: Since<(ShardId, NodeId)>,
     /// The factor for the time of each of these transfers, which is fixed at its start.
@@ -109,7 +112,8 @@ impl Planner {
         let mut shards: Vec<_> = changeable(cluster)
             .map(|(table, id, shard)| (cluster.working(id, shard), id, shard, table.replicas))
             .collect();
-        shards.sort_by_key(|(working, ..)| *working);
+        // Small shards take seconds, and must not wait hours for large ones.
+        shards.sort_by_cached_key(|&(working, id, ..)| (working, cluster.bytes(id)));
         let (mut steps, mut is_healthy, mut is_moving) = (Vec::new(), true, false);
         let mut homeward = balance::leaders_at_once(cluster);
         for (working, id, shard, replicas) in shards {
@@ -180,6 +184,7 @@ impl Planner {
 
     fn observe_replicas(&mut self, cluster: &Cluster<'_>) {
         let (mut damaged, mut arriving) = (BTreeSet::new(), BTreeSet::new());
+        let had_holes = std::mem::take(&mut self.holes);
         self.nodes = Nodes::new(cluster);
         for node in &mut self.nodes.all {
             node.has_failed = self.failed.contains_key(&node.id);
@@ -189,7 +194,13 @@ impl Planner {
             let nodes =
                 nodes.filter(|&node| cluster.is_damaged(id, node) && !cluster.builds(id, node));
             damaged.extend(nodes.map(|node| (id, node)));
-            let Some(new) = cluster.group(id).and_then(|it| new_node(shard, it.1)) else {
+            let new = cluster.group(id).and_then(|it| new_node(shard, it.1));
+            let replicas = shard.nodes.iter().map(|&node| (id, node));
+            self.holes.extend(replicas.filter(|&(id, node)| {
+                cluster.has_hole(id, node)
+                    || had_holes.contains(&(id, node)) && new.is_none() && !cluster.works(id, node)
+            }));
+            let Some(new) = new else {
                 continue;
             };
             arriving.insert((id, new));
@@ -248,7 +259,7 @@ impl Planner {
         let is_due = |node: &NodeId| {
             let since = self.damaged.get(&(id, *node));
             // No restart mends a hole.
-            since.is_some() && cluster.has_hole(id, *node)
+            since.is_some() && self.holes.contains(&(id, *node))
                 || self.has_lasted(since, self.timing.replace_stopped_after)
         };
         let damaged = shard.nodes.iter().copied().find(is_due);

@@ -290,16 +290,17 @@ fn nothing_is_replaced_while_many_nodes_are_away_unless_they_are_forgotten() {
 }
 
 #[test]
-fn the_weakest_shards_come_first_and_a_node_gets_two_at_a_time() {
+fn the_weakest_shards_come_first_and_then_the_smallest_and_a_node_gets_two_at_a_time() {
     let (weak, other): (&[u64], &[u64]) = (&[1, 2, 3, 4, 5], &[1, 3, 4, 5, 6]);
     let mut world = World::new("abcdefg", &[other, other, other, weak]);
     world.disks.insert(6, disk(100, 0));
+    world.bytes = vec![GIB, GIB, GIB / 2, GIB];
     world.transfers = false;
     world.forget(1);
     world.kill(2);
     world.run(20);
     let begun: Vec<_> = world.changes.iter().map(|(shard, _)| *shard).collect();
-    assert_eq!(begun, [3, 0]);
+    assert_eq!(begun, [3, 2]);
 }
 
 #[test]

@@ -52,6 +52,22 @@ fn a_stopped_replica_with_a_hole_comes_first_and_at_once() {
 }
 
 #[test]
+fn a_replacement_that_was_interrupted_after_the_stop_goes_on_at_once_but_a_failed_one_waits() {
+    let mut world = with_holes(&[2]);
+    world.transfers = false;
+    while world.stopped.is_empty() {
+        world.run(1);
+    }
+    world.holes.clear();
+    for expected in [&[(0, Change::Add(NodeId(2), Some(member(2))))][..], &[]] {
+        world.groups[0].0.learner = None;
+        world.changes.clear();
+        world.run(5);
+        assert_eq!(world.changes, expected);
+    }
+}
+
+#[test]
 fn a_replica_without_room_for_its_successor_moves_and_never_stops() {
     let mut world = World::new("abcd", &[FIRST]);
     (world.holes, world.bytes) = (vec![1], vec![GIB]);
