@@ -6,6 +6,8 @@
 //!
 //! Without archives or work that waits, only `status` causes traffic.
 
+use std::sync::atomic::Ordering;
+
 use coordination::records::{BackupsRecord, Record as _, decode_at};
 use coordination::tree::Node;
 use coordination::{ANY_VERSION, Coordination, CreateMode, Error};
@@ -33,7 +35,8 @@ pub struct TableBackups {
     /// The newest moment that can be restored, in milliseconds since the Unix epoch. `None` until
     /// the first copy is complete.
     pub restorable_millis: Option<u64>,
-    /// The age of that moment, or else of the archive. `None` without point-in-time restore.
+    /// The age of that moment, or else of the archive. `None` without point-in-time restore, and
+    /// in a router's first seconds.
     pub lag_millis: Option<u64>,
     /// The number of backups on demand that are running.
     pub running: usize,
@@ -57,6 +60,7 @@ pub(crate) fn notices(admin: &Admin) -> Vec<String> {
 /// The tables that have an archive or are loading, by name.
 pub(crate) fn tables(admin: &Admin) -> Vec<TableBackups> {
     let (snapshot, now_millis) = (admin.directory.snapshot(), admin.now_millis());
+    let was_read = admin.reports.was_read.load(Ordering::Acquire);
     let record = admin.reports.published.lock();
     let describe = |table: &Table| {
         let backups = &table.features.backups;
@@ -70,6 +74,7 @@ pub(crate) fn tables(admin: &Admin) -> Vec<TableBackups> {
             recovery_days: archive.and_then(|it| it.recovery_days),
             restorable_millis,
             lag_millis: archive
+                .filter(|_| was_read)
                 .map(|it| now_millis.saturating_sub(restorable_millis.unwrap_or(it.id))),
             running: backups.on_demand().count(),
             is_loading: backups.loading.is_some(),
@@ -108,6 +113,7 @@ pub(crate) async fn refresh(admin: &Admin, store: &dyn Coordination) -> bool {
     };
     let record = znode.and_then(|it| decode_at(&Node::Backups, &it.data).ok());
     *admin.reports.published.lock() = record.unwrap_or_default();
+    admin.reports.was_read.store(true, Ordering::Release);
     true
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use coordination::records::{BackupsRecord, OversizedShard};
@@ -58,6 +58,8 @@ pub(crate) struct Reports {
     reporters: AtomicU64,
     /// The record as it was last read.
     pub(super) published: Mutex<BackupsRecord>,
+    /// Until the record was read once, each archive would seem to lack its first copy.
+    pub(super) was_read: AtomicBool,
 }
 
 impl Reports {

@@ -676,3 +676,24 @@ async fn an_archive_reads_a_shard_while_it_waits_for_another() {
     let moment = json!({"RestoreDateTime": things.next_moment().await});
     assert_eq!(things.restored(moment, "restored").await, items);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_router_that_starts_does_not_take_the_age_of_an_archive_for_its_lag() {
+    let (things, _store) = Things::with_store(|_| {}).await;
+    things.set_recovery(true).await;
+    let mut options = things.cluster.options();
+    options.timing.backups.check_every = Duration::from_hours(1);
+    let second = Client::start(options).await;
+    let lag = || {
+        second.router.metrics()()
+            .backups
+            .first()
+            .map(|it| it.lag_millis)
+    };
+    eventually("it knows the table", async || lag().is_some()).await;
+    assert_eq!(lag(), Some(None));
+    eventually("it has read the reports", async || {
+        second.status().await.is_ok() && lag().flatten().is_some()
+    })
+    .await;
+}
