@@ -1001,6 +1001,12 @@ catalogue! {
         needs: "large writes over a slow link",
         caught_by: Ci("full-link", "sent-once"),
     }
+    TriggerRepeatsPages "trigger-repeats-pages" {
+        mistake: "A trigger gives the read of a large page as little time as that of a small one.",
+        violates: "a trigger catches up over a slow link",
+        needs: "a long stream behind a slow link",
+        caught_by: Ci("full-link-trigger", "links-fall-quiet"),
+    }
     PagesWithoutOwnWrites "pages-without-own-writes" {
         mistake: "A router remembers its writes for reads of single items only.",
         violates: "a client finds its own writes in pages from its router",

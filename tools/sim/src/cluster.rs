@@ -29,6 +29,7 @@ use crate::addresses::{DYNAMODB_PORT, PORT, grpc_address, zone_of};
 use crate::archives::{Auditor, SharedJournal};
 use crate::backup_store::SimulatedStore;
 use crate::disks::{Death, NodeDisks};
+use crate::drill::Collector;
 use crate::functions::SimulatedFunctions;
 use crate::host::{Exit, Host, STOPPED};
 use crate::invariants::{CutOnlyWhenShort, Disks, FoundLog, Invariants, Rest};
@@ -36,7 +37,7 @@ use crate::network::{HostId, Regions, SimulatedNetwork};
 use crate::probe::{Leaders, Probe, Tamper};
 use crate::reports::Witness;
 use crate::rng::Rng;
-use crate::scenario::Scenario;
+use crate::scenario::{Drill, Scenario};
 use crate::system;
 use crate::trace::Trace;
 use crate::true_time::TrueTime;
@@ -82,6 +83,8 @@ pub struct Cluster {
     pub backup_store: Option<Arc<SimulatedStore>>,
     /// `None` unless the scenario has triggers.
     pub functions: Option<Arc<SimulatedFunctions>>,
+    /// `None` unless the drill has a trigger.
+    pub(crate) collector: Option<Arc<Collector>>,
     has_jobs: bool,
     /// The fewest replicas that a table of the workload has.
     fewest_replicas: Option<u32>,
@@ -151,6 +154,7 @@ impl Cluster {
         Self {
             seed,
             functions: functions.map(Arc::new),
+            collector: (scenario.drill == Some(Drill::Trigger)).then(Arc::default),
             backup_store: has_store.then(store).map(Arc::new),
             fewest_replicas: scenario.workload.tables.iter().map(|it| it.replicas).min(),
             has_jobs: scenario.workload.jobs,
@@ -319,12 +323,13 @@ impl Cluster {
         let (backup_store, has_jobs) = (self.backup_store.clone(), self.has_jobs);
         let has_only_copy = self.fewest_replicas == Some(1);
         let (split_bytes, functions) = (self.split_bytes, self.functions.clone());
+        let collector = self.collector.clone();
         host.start(&self.network, move |environment, exit| {
             let mut options = router::Options::new(coordination, id.at(PORT));
             options.timing = timing;
             options.split_bytes = split_bytes;
             options.backup_store = backup_store.map(|store| store as _);
-            options.functions = functions.map(|functions| functions as _);
+            options.functions = functions.map(|it| it as _).or(collector.map(|it| it as _));
             options.environment = environment;
             options.fresh_index_reads = true;
             options.allow_single_replica = has_only_copy;

@@ -11,7 +11,7 @@
 //! | `bytes-in-proportion` | the bytes between regions are a small multiple of the written ones |
 //! | `gets-what-it-missed` | a node that has missed a part of a shard gets no snapshot, and little more than that part |
 //! | `one-snapshot` | a node that has missed more needs one snapshot |
-//! | `work-ends` | tables, indexes and restores become complete |
+//! | `work-ends` | tables, indexes and restores become complete, and a trigger gets all records |
 //! | `links-fall-quiet` | afterwards nothing is sent again |
 //! | `reads-are-recent` | with one link cut, reads show own writes, and all that are 5 s old |
 
@@ -20,6 +20,7 @@ mod backlog;
 mod busy;
 mod cut_link;
 mod full_link;
+mod function;
 mod load;
 mod tables;
 
@@ -30,6 +31,7 @@ use environment::Environment;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
+pub(crate) use self::function::Collector;
 use self::load::Writes;
 use crate::addresses::grpc_address;
 use crate::archives::Violation;
@@ -102,6 +104,7 @@ impl Script {
             Drill::Index => self.fill_links_by_index().await,
             Drill::Backfill => self.fill_links_by_backfill().await,
             Drill::Restore => self.fill_links_by_restore().await,
+            Drill::Trigger => self.fill_links_by_trigger().await,
             Drill::CutLink => self.cut_links_in_turn().await,
         }
     }

@@ -175,6 +175,7 @@ pub fn all() -> Vec<Scenario> {
         drills::full_link_index(),
         drills::full_link_backfill(),
         drills::full_link_restore(),
+        drills::full_link_trigger(),
         drills::cut_link(),
         large::hundred_nodes(),
     ]

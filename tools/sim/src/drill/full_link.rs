@@ -6,7 +6,7 @@ use tokio::time::sleep;
 use super::backlog::Stored;
 use super::load::Load;
 use super::tables::TABLE;
-use super::{Checked, SECOND, Script};
+use super::{Checked, SECOND, Script, function};
 
 const SHARDS: u32 = 6;
 const BURST: Load = Load {
@@ -18,6 +18,8 @@ const BURST: Load = Load {
 };
 /// An item goes to a leader and two followers. It may first reach a node that does not lead.
 const COPIES: f64 = 4.0;
+/// A record goes to one router. A page that takes seconds may be asked for once more.
+const READ_COPIES: f64 = 2.0;
 /// In bytes a second. Heartbeats and reports take up to half of it, and one full connection 200,000.
 const QUIET: u64 = 40_000;
 
@@ -25,6 +27,7 @@ const QUIET: u64 = 40_000;
 #[derive(Clone, Copy)]
 enum End {
     Indexed,
+    Delivered,
     Active(&'static str),
 }
 
@@ -56,6 +59,24 @@ impl Script {
             .await
     }
 
+    pub(super) async fn fill_links_by_trigger(&self) -> Checked {
+        self.create(TABLE, SHARDS).await?;
+        let stream = json!({"StreamEnabled": true, "StreamViewType": "NEW_IMAGE"});
+        let request = json!({"TableName": TABLE, "StreamSpecification": stream});
+        let updated = self.call("UpdateTable", &request).await?;
+        self.until_active(TABLE).await?;
+        self.fill(BURST).await?;
+        self.until_replicated().await?;
+        let crossed = self.network.crossed_bytes();
+        let request = json!({
+            "EventSourceArn": updated["TableDescription"]["LatestStreamArn"],
+            "FunctionName": function::NAME,
+            "StartingPosition": "TRIM_HORIZON",
+        });
+        self.call("CreateEventSourceMapping", &request).await?;
+        self.falls_quiet(End::Delivered, crossed, READ_COPIES).await
+    }
+
     async fn create_and_fill(&self) -> Checked {
         self.create(TABLE, SHARDS).await?;
         let crossed = self.network.crossed_bytes();
@@ -74,6 +95,10 @@ impl Script {
     async fn has_ended(&self, end: End) -> Checked<bool> {
         match end {
             End::Active(table) => self.is_active(table).await,
+            End::Delivered => {
+                let collector = self.with_cluster(|it| it.collector.clone()).await;
+                Ok(collector.is_some_and(|it| it.keys() == BURST.keys))
+            }
             End::Indexed => {
                 let stored = self.with_cluster(|it| Stored::read(it)).await;
                 Ok(stored.indexed == Some(BURST.keys))

@@ -14,6 +14,7 @@ pub enum Drill {
     Index,
     Backfill,
     Restore,
+    Trigger,
     CutLink,
 }
 
@@ -84,6 +85,11 @@ pub(super) fn full_link_backfill() -> Scenario {
 pub(super) fn full_link_restore() -> Scenario {
     let about = "a restore fills the connections between regions";
     full_link(Drill::Restore, "full-link-restore", about)
+}
+
+pub(super) fn full_link_trigger() -> Scenario {
+    let about = "a trigger that reads a long stream fills the connections between regions";
+    full_link(Drill::Trigger, "full-link-trigger", about)
 }
 
 pub(super) fn cut_link() -> Scenario {

@@ -1,11 +1,9 @@
 //! Sends operations to the shards of a table whose record the caller has.
 
 use std::borrow::Cow;
-use std::time::Duration;
 
 use api::{Error, Reason};
 use futures::future::select_ok;
-use model::limits::MAX_DATA_DEADLINE_MILLIS;
 use model::split::Fate;
 use model::{
     Consistency, Features, Operation, Progress, Read, Response, ShardId, Table, TableState,
@@ -15,7 +13,7 @@ use tokio::time::Instant;
 use super::Admin;
 use crate::core::data_nodes::choice::Needs;
 use crate::core::data_nodes::policy::AfterSplit;
-use crate::core::data_nodes::run::{End, Request, Reread};
+use crate::core::data_nodes::run::{End, Request, Reread, bulk_deadline};
 use crate::core::data_nodes::unexpected_response;
 use crate::core::directory::{being_deleted, not_found};
 
@@ -150,15 +148,14 @@ impl Admin {
         response_at(self.data_nodes.run(request, reread).await)
     }
 
-    /// The same for background work that sends or fetches many bytes. It waits for an open attempt as
-    /// long as data nodes allow.
+    /// The same for background work that sends or fetches many bytes.
     pub(crate) async fn send_bulk(
         &self,
         table: &Table,
         number: u32,
         operation: Operation,
     ) -> Result<Response, Error> {
-        let deadline = Instant::now() + Duration::from_millis(MAX_DATA_DEADLINE_MILLIS);
+        let deadline = bulk_deadline();
         let request = request_to(table, number, operation, deadline)?;
         let reread = || self.reread(table, number, deadline);
         response_at(self.data_nodes.run_bulk(request, reread).await)

@@ -314,6 +314,10 @@ impl Policy {
         }
     }
 
+    pub(super) fn is_bulk_read(&self) -> bool {
+        self.limits.is_bulk && self.kind != Kind::Write
+    }
+
     pub(super) fn is_worked_on(&self) -> bool {
         self.candidates.iter().any(|it| it.is_working)
     }

@@ -7,6 +7,7 @@ use api::Error;
 use api::internal;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use model::limits::MAX_DATA_DEADLINE_MILLIS;
 use model::{NodeId, Operation, Response, ShardId};
 use tokio::time::{Instant, sleep_until};
 
@@ -22,6 +23,13 @@ const BULK_FACTOR: u32 = 10;
 const LARGE_WRITE_BYTES: usize = 4 << 10;
 /// The budget can hardly pay for a write of this size, so that counts as under way only for this long.
 const HUGE_WRITE: (usize, Duration) = (64 << 10, Duration::from_secs(3));
+/// How long the page of a node that sends bytes counts as on its way. That node's disk may hang.
+const PAGE_PATIENCE: Duration = Duration::from_secs(30);
+
+/// Bulk work waits for an open attempt as long as data nodes allow.
+pub(crate) fn bulk_deadline() -> Instant {
+    Instant::now() + Duration::from_millis(MAX_DATA_DEADLINE_MILLIS)
+}
 
 #[derive(Debug)]
 pub(crate) struct Request<'a> {
@@ -173,7 +181,7 @@ impl DataNodes {
         let alarm = sleep_until(start);
         tokio::pin!(alarm);
         let mut event = Event::Begin;
-        let mut asked = None;
+        let (mut asked, mut is_arriving) = (None, false);
         loop {
             // The policy's first step asks the first replica, which is the attempt that has begun.
             let is_first = matches!(event, Event::Begin);
@@ -193,7 +201,7 @@ impl DataNodes {
                     return End::Answer(answer);
                 }
                 Step::TakeToken => {
-                    event = Event::Token(self.take_token(&request));
+                    event = Event::Token(!is_arriving && self.take_token(&request));
                     continue;
                 }
                 Step::Restart => return End::Restart,
@@ -229,9 +237,7 @@ impl DataNodes {
                     Event::Ended(node, outcome)
                 }
                 () = &mut alarm => {
-                    policy.observe(start.elapsed(), |it| {
-                        self.is_working(request.kind(), it) || self.is_under_way(&request, it)
-                    });
+                    is_arriving = self.observe(&mut policy, &request, start.elapsed());
                     if let Some(silent) = asked.take_if(|_| !policy.is_worked_on()) {
                         self.leaders.forget(request.shard, silent);
                     }
@@ -241,6 +247,28 @@ impl DataNodes {
         }
     }
 
+    /// Tells the policy which replicas work. Returns whether a page of bulk work may be on its way
+    /// between regions. It is too large for the budget, so it is not asked for again.
+    fn observe(&self, policy: &mut Policy, request: &Request<'_>, now: Duration) -> bool {
+        let is_far_page = policy.is_bulk_read() && self.spans_regions(request);
+        let mut is_arriving = false;
+        policy.observe(now, |it| {
+            let sends = is_far_page
+                && it.waited < PAGE_PATIENCE
+                && !self.pool.is_suspect(it.node, it.timeout / 2);
+            is_arriving |= sends;
+            sends || self.is_working(request.kind(), it) || self.is_under_way(request, it)
+        });
+        is_arriving
+    }
+
+    fn spans_regions(&self, request: &Request<'_>) -> bool {
+        let mut replicas = self
+            .pool
+            .standings(request.replicas, Instant::now(), Duration::MAX);
+        replicas.any(|it| it.is_distant())
+    }
+
     fn is_working(&self, kind: Kind, owed: Owed) -> bool {
         let silence = self.repeats.longest_silence(kind, owed);
         !self.pool.is_suspect(owed.node, silence) && self.repeats.is_queued(kind, owed)
@@ -248,12 +276,11 @@ impl DataNodes {
 
     /// No success shows the queue of a link when a burst begins, or once it outlasts all deadlines.
     fn is_under_way(&self, request: &Request<'_>, owed: Owed) -> bool {
-        let (bytes, time) = (command_bytes(&request.operation), Duration::MAX);
-        let mut replicas = self.pool.standings(request.replicas, Instant::now(), time);
+        let bytes = command_bytes(&request.operation);
         bytes >= LARGE_WRITE_BYTES
             && (bytes < HUGE_WRITE.0 || owed.waited < HUGE_WRITE.1)
-            && !self.pool.is_suspect(owed.node, time)
-            && replicas.any(|it| it.is_distant())
+            && !self.pool.is_suspect(owed.node, Duration::MAX)
+            && self.spans_regions(request)
             && !mutant!(SlowWritesRepeated)
     }
 

@@ -36,6 +36,7 @@ use super::Database;
 use super::call::{Call, PAUSE};
 use crate::core::access::limits::{Use, write_units};
 use crate::core::data_nodes::choice::Needs;
+use crate::core::data_nodes::run::bulk_deadline;
 use crate::core::data_nodes::unexpected_response;
 use crate::core::directory::TableEntry;
 use crate::core::transaction::read::bytes_read;
@@ -45,13 +46,29 @@ use crate::core::transaction::read::bytes_read;
 pub(super) struct Pass {
     deadline: Instant,
     needs: Needs,
+    is_bulk: bool,
 }
 
 impl Pass {
     /// For small reads that cost the client nothing, and for the router's own work.
     pub(super) fn free(deadline: Instant) -> Self {
-        let needs = Needs::AllWrites;
-        Self { deadline, needs }
+        Self {
+            deadline,
+            needs: Needs::AllWrites,
+            is_bulk: false,
+        }
+    }
+
+    /// For the router's own reads of many bytes, which an early repeat would only make slower.
+    pub(super) fn bulk() -> Self {
+        Self {
+            is_bulk: true,
+            ..Self::free(bulk_deadline())
+        }
+    }
+
+    pub(super) fn is_bulk(self) -> bool {
+        self.is_bulk
     }
 
     pub(super) fn needs(self) -> Needs {

@@ -189,7 +189,12 @@ impl Database {
                 split,
             };
             let reread = || self.admin.reread(&table, shard, deadline);
-            let error = match self.data_nodes.resume(begun.take(), request, reread).await {
+            let end = if pass.is_bulk() {
+                self.data_nodes.run_bulk(request, reread).await
+            } else {
+                self.data_nodes.resume(begun.take(), request, reread).await
+            };
+            let error = match end {
                 End::Answer(Ok(Response::Refused(refusal))) => refusal.into(),
                 End::Answer(Ok(response)) => {
                     return Ok(Some((response, Place::new(table.clone(), row))));

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use model::{
     ChangePage, Consistency, Key, Operation, Progress, Read, Response, Shard, Table, split,
 };
-use tokio::time::Instant;
 
 use super::Database;
 use super::account::{Pass, Subject, Used};
@@ -16,6 +15,7 @@ use super::call::Call;
 use super::gate::OpenTable;
 use super::route::Place;
 use crate::core::admin::shards::{gone, progress_in};
+use crate::core::background::shards::soon;
 use crate::core::data_nodes::unexpected_response;
 use crate::core::directory::Routes;
 
@@ -101,10 +101,14 @@ impl Database {
         shard: (&OpenTable, u32),
         stream: u64,
         range: (Option<u64>, u32),
-        consistency: Consistency,
-        deadline: Instant,
+        is_slow: bool,
     ) -> Result<Option<(ChangePage, bool)>, Error> {
-        self.changes_of(shard, stream, range, consistency, Pass::free(deadline))
+        let pass = if is_slow && !mutant!(TriggerRepeatsPages) {
+            Pass::bulk()
+        } else {
+            Pass::free(soon())
+        };
+        self.changes_of(shard, stream, range, Consistency::Strong, pass)
             .await
     }
 

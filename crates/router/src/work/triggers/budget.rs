@@ -49,24 +49,24 @@ impl Budget {
 /// Limits the pages that are on their way, and are not counted as records yet.
 pub(super) struct Reads {
     all: Semaphore,
-    /// Shards that don't answer need one of these first, so that they leave reads to the others.
-    repeated: Semaphore,
+    /// Shards that are slow or don't answer need one of these first, so that they leave reads to the others.
+    slow: Semaphore,
 }
 
 impl Reads {
     pub(super) fn new(count: usize) -> Self {
         Self {
             all: Semaphore::new(count),
-            repeated: Semaphore::new(count / 2),
+            slow: Semaphore::new(count / 2),
         }
     }
 
-    pub(super) async fn admit(&self, is_repeated: bool) -> [Option<SemaphorePermit<'_>>; 2] {
-        let mut repeated = None;
-        if is_repeated {
-            repeated = self.repeated.acquire().await.ok();
+    pub(super) async fn admit(&self, is_slow: bool) -> [Option<SemaphorePermit<'_>>; 2] {
+        let mut slow = None;
+        if is_slow {
+            slow = self.slow.acquire().await.ok();
         }
-        [repeated, self.all.acquire().await.ok()]
+        [slow, self.all.acquire().await.ok()]
     }
 }
 

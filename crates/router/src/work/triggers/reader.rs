@@ -7,14 +7,13 @@ use std::time::Duration;
 
 use ::triggers::Record;
 use futures::FutureExt as _;
-use model::{ChangePage, Consistency, Stream, Table};
+use model::{ChangePage, Stream, Table};
 use tokio::sync::Notify;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::budget::Held;
 use super::positions::{children, successors_of_lost};
 use super::run::Run;
-use crate::core::background::shards::soon;
 use crate::core::database::image_bytes;
 
 pub(super) const PAGE_RECORDS: u32 = 1000;
@@ -37,6 +36,8 @@ pub(super) struct Page<'a> {
     /// Counts them.
     held: Option<Held<'a>>,
     pub(super) read_to: u64,
+    /// The shard took so long that a usual read would be repeated.
+    pub(super) is_slow: bool,
     /// How many records the next read should ask for.
     pub(super) next_records: u32,
     /// If more records may follow: they are not older than this.
@@ -50,17 +51,17 @@ pub(super) struct Page<'a> {
 }
 
 /// Reads up to `limit` records after a position, as far as they fit into `room` bytes and into the
-/// memory of the trigger.
+/// memory of the trigger. If the shard `is_slow`, the read gets more time, and is repeated later.
 pub(super) async fn read<'a>(
     run: &'a Run,
     shard: u32,
     (after, limit, room): (u64, u32, usize),
     hint: &Notify,
-    is_repeated: bool,
+    is_slow: bool,
 ) -> Result<Page<'a>, String> {
-    let _own = run.reads.admit(is_repeated).await;
+    let _own = run.reads.admit(is_slow).await;
     wait_for_memory(run).await?;
-    let _shared = run.shared.budget.reads.admit(is_repeated).await;
+    let _shared = run.shared.budget.reads.admit(is_slow).await;
     // This read covers all hints so far.
     hint.notified().now_or_never();
     let mut page = Page {
@@ -82,12 +83,13 @@ pub(super) async fn read<'a>(
     let source = (&open, shard);
     let ask = |after| async move {
         let (database, range) = (&run.database, (after, limit));
-        let found = database.read_changes(source, stream.id, range, Consistency::Strong, soon());
+        let found = database.read_changes(source, stream.id, range, is_slow);
         match found.await {
             Ok(found) => found.ok_or_else(|| format!("the stream has no shard {shard}")),
             Err(error) => Err(format!("shard {shard} does not answer: {}", error.message)),
         }
     };
+    let begun = Instant::now();
     let (mut found, mut has_split) = Box::pin(ask(Some(after))).await?;
     if found.is_trimmed {
         (found, has_split) = Box::pin(ask(None)).await?;
@@ -95,6 +97,7 @@ pub(super) async fn read<'a>(
             "records of shard {shard} left the stream before they were read"
         ));
     }
+    page.is_slow = begun.elapsed() >= run.admin().options.timing.attempt_timeout;
     let (count, bytes) = (found.changes.len(), image_bytes(&found));
     let (is_last, read_to) = (found.is_last, found.after.unwrap_or(after).max(after));
     let last_millis = found.changes.last().map(|it| it.1.millis);

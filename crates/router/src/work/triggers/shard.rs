@@ -41,6 +41,8 @@ struct Shard<'a> {
     unread_millis: Option<u64>,
     /// `None` while a read is under way, and after the last one.
     next_read: Option<Instant>,
+    /// The last page took long. The first one may too, because the stream may have a backlog.
+    is_slow: bool,
     read_failures: Option<(Instant, Backoff)>,
     failing_lanes: BTreeSet<usize>,
     successors: Option<Vec<u32>>,
@@ -65,6 +67,7 @@ pub(super) async fn deliver(
         page_records: PAGE_RECORDS,
         unread_millis: Some(since_millis),
         next_read: Some(Instant::now()),
+        is_slow: true,
         read_failures: None,
         failing_lanes: BTreeSet::new(),
         successors: None,
@@ -149,13 +152,13 @@ impl<'a> Shard<'a> {
         {
             let (run, number, hint) = (self.run, self.number, self.hint);
             let range = (self.read_to, self.page_records, room);
-            let has_failed = self.read_failures.is_some();
+            let is_slow = self.is_slow || self.read_failures.is_some();
             self.work
                 .push(Box::pin(run.stop.run_until_cancelled(async move {
                     if at > Instant::now() {
                         sleep_until(at).await;
                     }
-                    Event::Read(reader::read(run, number, range, hint, has_failed).await)
+                    Event::Read(reader::read(run, number, range, hint, is_slow).await)
                 })));
         }
     }
@@ -199,7 +202,7 @@ impl<'a> Shard<'a> {
         }
         self.delivery.push(page.records, page.read_to, now);
         self.held.set(self.delivery.bytes());
-        self.page_records = page.next_records.max(1);
+        (self.page_records, self.is_slow) = (page.next_records.max(1), page.is_slow);
         (self.read_to, self.unread_millis) = (page.read_to, page.unread_millis);
         (self.successors, self.read_failures) = (page.successors, None);
         if self.successors.is_some() {
