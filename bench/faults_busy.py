@@ -186,14 +186,14 @@ class Bench:
             self.recover(name, begin)
 
     def triple_the_load(self) -> None:
-        name, begin = "triple load", self.now()
+        name, begin = "3x load", self.now()
         with self.load(name, 3):
             self.watch(self.seconds)
         with self.load("after it"):
             self.recover(name, begin)
 
     def replace_a_disk(self) -> None:
-        name, begin, server = "a new disk", self.now(), self.cluster.running[2]
+        name, begin, server = "new disk", self.now(), self.cluster.running[2]
         forget = [*self.cluster.binary.command, "forget-node", f"127.0.0.1:{server.flag('--datanode-port')}"]
         with self.counting_transfers(), self.load(name):
             server.kill()
@@ -217,7 +217,7 @@ def measure_busy(binary: Binary, options: argparse.Namespace) -> Run:
         for fault in (bench.stop_a_server, bench.triple_the_load, bench.replace_a_disk):
             fault()
             with bench.load("a pause"):
-                bench.watch(options.seconds / 4)
+                bench.watch(options.seconds * 2 / 3)
             cluster.check_running()
     bench.run.conditions = (
         f"Three servers on {os.cpu_count()} shared cores, {options.idle_tables} idle tables, and one of"

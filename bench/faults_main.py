@@ -29,8 +29,8 @@ def main() -> None:
     busy.add_argument("--idle-tables", type=between(int, 0, 1000), default=40, help="(default: 40)")
     busy.add_argument("--seconds", type=between(int, 5, 3600), default=60, help="of each fault (default: 60)")
     busy.add_argument(
-        "--recovery-seconds", type=between(int, 10, 86_400), default=300,
-        help="the longest wait for the backlogs after each fault (default: 300)",
+        "--recovery-seconds", type=between(int, 10, 86_400), default=600,
+        help="the longest wait for the backlogs after each fault (default: 600)",
     )
     busy.add_argument("--svg", type=Path, default=ROOT / "bench/results/backlogs.svg", help="the picture to write")
     add_server_options(busy)
