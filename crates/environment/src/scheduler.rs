@@ -110,6 +110,11 @@ impl Stay<'_> {
             sleep_until(since + HALF_CLOSED_WAIT).await;
         }
         if applicant.has_begun().load(Relaxed) && !mutant!(BegunRequestDropped) {
+            if has_given_up {
+                // If all batches begin at a quiet shard, only this shows that their clients leave.
+                let mut state = self.shared.state.lock();
+                state.queues.note_departure(self.flow, self.joined, true);
+            }
             std::future::pending::<()>().await;
         }
         has_given_up

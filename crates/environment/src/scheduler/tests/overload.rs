@@ -21,8 +21,8 @@ fn server() -> Scheduler {
     })
 }
 
-/// Returns how long it took until all parts were served.
-async fn request(scheduler: Scheduler, client: Client, parts: u64) -> Option<Duration> {
+/// Returns how long it took until its parts at these places were served.
+async fn request(scheduler: Scheduler, client: Client, places: &[u64]) -> Option<Duration> {
     let (connection, begun) = (Arc::<Connection>::default(), Instant::now());
     let (applicant, scheduler) = (&Applicant::on(connection.clone()), &scheduler);
     let part = |place| async move {
@@ -44,18 +44,18 @@ async fn request(scheduler: Scheduler, client: Client, parts: u64) -> Option<Dur
         })),
         Client::Cancels => limit = SECOND,
     }
-    // Most parts are at one place, so the other one could begin more requests than end.
-    let served = timeout(limit, join_all((0..parts).map(|it| part(it.min(1)))))
+    let served = timeout(limit, join_all(places.iter().copied().map(part)))
         .await
         .ok()?;
     served.iter().all(Option::is_some).then(|| begun.elapsed())
 }
 
 /// Sends 3,000 parts in 9 s.
-async fn spike(parts: u32, client: impl Fn(u32) -> Client) -> Vec<Option<Duration>> {
+async fn spike(places: &'static [u64], client: impl Fn(u32) -> Client) -> Vec<Option<Duration>> {
     let (scheduler, mut requests) = (server(), Vec::new());
+    let parts = places.len() as u32;
     for number in 0..3000 / parts {
-        let request = request(scheduler.clone(), client(number), parts.into());
+        let request = request(scheduler.clone(), client(number), places);
         requests.push(tokio::spawn(request));
         sleep(3 * parts * MILLI).await;
     }
@@ -66,10 +66,15 @@ async fn spike(parts: u32, client: impl Fn(u32) -> Client) -> Vec<Option<Duratio
 #[tokio::test(start_paused = true)]
 async fn most_turns_of_a_spike_go_to_clients_that_still_wait() {
     for client in [Client::Closes(SECOND), Client::Cancels] {
-        for parts in [1, 5] {
-            let times = spike(parts, |_| client).await.into_iter().flatten();
-            let useful = times.filter(|it| *it < SECOND / 2).count() * parts as usize;
-            assert!(useful > 750, "{useful} with {parts} parts");
+        // Uneven batches leave 200 begun parts behind before the first client gives up.
+        for (places, least) in [
+            (&[0][..], 750),
+            (&[0, 1, 2, 3, 4], 750),
+            (&[0, 1, 1, 1, 1], 550),
+        ] {
+            let times = spike(places, |_| client).await.into_iter().flatten();
+            let useful = times.filter(|it| *it < SECOND / 2).count() * places.len();
+            assert!(useful > least, "{useful} with {places:?}");
         }
     }
 }
@@ -81,7 +86,7 @@ async fn patient_clients_are_served_among_those_that_leave() {
         _ => Client::Closes(SECOND),
     };
     assert!(
-        spike(1, client)
+        spike(&[0], client)
             .await
             .iter()
             .step_by(10)
@@ -96,7 +101,7 @@ async fn a_half_close_is_refused_only_in_a_long_queue_and_does_not_change_the_or
         30 | 300 => Client::Closes(MILLI),
         _ => Client::Patient,
     };
-    let requests = (0..400).map(|it| request(scheduler.clone(), client(it), 1));
+    let requests = (0..400).map(|it| request(scheduler.clone(), client(it), &[0]));
     let mut times = join_all(requests).await;
     assert_eq!(times.remove(300), None);
     assert!(times[0].is_some() && times.is_sorted());
@@ -104,8 +109,9 @@ async fn a_half_close_is_refused_only_in_a_long_queue_and_does_not_change_the_or
 
 #[tokio::test(start_paused = true)]
 async fn a_request_that_has_begun_gets_all_its_turns() {
+    let places: Vec<_> = (0..200).collect();
     assert!(
-        request(server(), Client::Closes(SECOND), 200)
+        request(server(), Client::Closes(SECOND), &places)
             .await
             .is_some()
     );
