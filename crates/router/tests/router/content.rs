@@ -11,6 +11,13 @@ use storage::state::{Batch, StateStore as _};
 use crate::support::cluster::{Client, Cluster};
 use crate::support::{eventually, within};
 
+/// By default the controller may pause for 30 s, and a failed replacement waits a minute.
+async fn start_router(cluster: &Cluster) -> Client {
+    let mut options = cluster.options();
+    options.timing.replace_stopped_after = Duration::from_secs(5);
+    Client::start(options).await
+}
+
 /// Creates a table with the items `kept` and `lost`, and takes the second from so many nodes.
 /// Returns the batch that brings it back.
 async fn lose_item(cluster: &Cluster, router: &Client, nodes: usize) -> Batch {
@@ -46,7 +53,7 @@ async fn is_verified(router: &Client) -> bool {
 /// The first node has a withdrawn replica, and the third is down.
 async fn with_withdrawn() -> (Cluster, Client) {
     let mut cluster = Cluster::start(3).await;
-    let router = cluster.router().await;
+    let router = start_router(&cluster).await;
     lose_item(&cluster, &router, 1).await;
     // Its replacement must wait for this node.
     cluster.nodes[2].stop().await;
@@ -113,7 +120,7 @@ async fn a_wrong_replica_votes_but_serves_nothing_even_after_a_restart() {
 #[tokio::test]
 async fn wrong_replicas_serve_on_until_one_passes() {
     let cluster = Cluster::start(3).await;
-    let router = cluster.router().await;
+    let router = start_router(&cluster).await;
     let cure = lose_item(&cluster, &router, 3).await;
     assert!(!is_verified(&router).await);
     eventually("each has asked its peers", async || {
@@ -169,7 +176,7 @@ mod noticed {
         });
         let store = Arc::new(store.unwrap());
         cluster.nodes[0].restart_on(store.clone()).await;
-        let (router, mut items) = (cluster.router().await, 0);
+        let (router, mut items) = (start_router(&cluster).await, 0);
         router.create("people", 1).await.unwrap();
         while store.activity().compacted_bytes == 0 {
             router
