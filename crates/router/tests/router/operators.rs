@@ -372,9 +372,9 @@ async fn a_split_by_hand_is_safe_to_repeat_and_bad_input_changes_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn replicas_move_although_the_nodes_always_describe_them_late() {
     let cluster = Cluster::start(4).await;
-    cluster.relay.describe_late();
     let client = cluster.router().await;
     client.create("people", 1).await.unwrap();
+    cluster.relay.describe_late();
     let session = cluster.store.session();
     let shard = async || {
         let name = "people".parse().unwrap();
@@ -390,6 +390,25 @@ async fn replicas_move_although_the_nodes_always_describe_them_late() {
     eventually("the replica moves", async || {
         let shard = shard().await;
         shard.incoming.is_some() || !shard.nodes.contains(&drained)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shard_splits_although_the_nodes_always_describe_it_late() {
+    let cluster = Cluster::start(3).await;
+    let mut options = cluster.options();
+    options.split_bytes = 1000;
+    let client = crate::support::cluster::Client::start(options).await;
+    client.create("people", 1).await.unwrap();
+    cluster.relay.describe_late();
+    for key in ["a", "b", "c", "d"] {
+        client.put("people", key, &"v".repeat(300)).await.unwrap();
+    }
+    let (session, name) = (cluster.store.session(), "people".parse().unwrap());
+    eventually("the shard splits", async || {
+        let table = coordination::registry::find_table(&*session, &name).await;
+        table.unwrap().unwrap().value.shards.len() > 1
     })
     .await;
 }

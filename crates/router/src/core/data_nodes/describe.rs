@@ -20,7 +20,7 @@ const MOST_MISSES: u32 = 256;
 /// The time limit of repeated looks, whose answers grow with the number of replicas. A node whose answer
 /// is always late would never get a repair or a split. So the limit follows the slowest answer. Longer
 /// ones are tried ever more rarely, because a node that never answers delays the work for all others.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone, Copy)]
 pub(crate) struct Looks {
     slowest: Duration,
     /// So many looks in a row have run out of time.

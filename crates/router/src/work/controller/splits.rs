@@ -92,7 +92,7 @@ pub(super) async fn run(admin: &Admin) {
         for (id, work) in plan.start {
             let admin = admin.clone();
             drivers.spawn(async move {
-                let failure = driver::perform(&admin, id, work).await.err();
+                let failure = driver::perform(&admin, id, work, looks).await.err();
                 debug!(shard = %id, ?work, ?failure, "the driver of a split has ended");
                 (id, failure)
             });

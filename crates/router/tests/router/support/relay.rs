@@ -140,7 +140,7 @@ impl Relay {
         self.0.ignores_relay_to.store(true, Ordering::SeqCst);
     }
 
-    /// From now on, a description of all replicas takes longer than routers usually wait.
+    /// From now on, a description of replicas takes longer than routers usually wait.
     pub fn describe_late(&self) {
         self.0.describes_late.store(true, Ordering::SeqCst);
     }
@@ -266,8 +266,8 @@ impl DataNode for Passage {
         if self.shared.ignores_relay_to.load(Ordering::SeqCst) {
             request.get_mut().relay_to = 0;
         }
-        let is_about_all = *request.get_ref() == internal::DescribeRequest::default();
-        if is_about_all && self.shared.describes_late.load(Ordering::SeqCst) {
+        let has_replicas = !request.get_ref().totals_only;
+        if has_replicas && self.shared.describes_late.load(Ordering::SeqCst) {
             tokio::time::sleep(super::cluster::timing().describe_timeout * 11 / 10).await;
         }
         let mut answer = self.node.clone().describe(request).await?;

@@ -72,9 +72,16 @@ impl Effort {
     }
 }
 
-/// Does the controller's work on one shard. The error says why the shard can't split.
-pub(crate) async fn perform(admin: &Admin, id: ShardId, work: Work) -> Result<(), String> {
+/// Does the controller's work on one shard. The error says why the shard can't split. It goes on
+/// with the controller's `looks`, because one late answer ends a split that has not begun.
+pub(crate) async fn perform(
+    admin: &Admin,
+    id: ShardId,
+    work: Work,
+    looks: Looks,
+) -> Result<(), String> {
     let mut driver = Driver::new(admin, id, None);
+    driver.looks = looks;
     match work {
         Work::Begin => {}
         Work::Continue(cut) => {
