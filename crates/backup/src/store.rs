@@ -33,6 +33,24 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
         Ok(files)
     }
 
+    /// Whether a list reads all names in a folder, wherever it begins. A bucket skips to its start,
+    /// but can't list backwards.
+    fn is_directory(&self) -> bool {
+        false
+    }
+
+    /// The last `limit` files whose paths sort before `before`, the last one first. Only a
+    /// [directory](Self::is_directory) is asked for this.
+    async fn list_back(
+        &self,
+        folder: &str,
+        before: &str,
+        limit: usize,
+    ) -> Result<Vec<Entry>, StoreError> {
+        let files = self.list(folder, "").await?.into_iter().rev();
+        Ok(files.filter(|it| *it.path < *before).take(limit).collect())
+    }
+
     /// Some of the files whose paths begin with any text, in any order. Others may have written
     /// them, so it fails rather than leave one out. `token` is [`Page::next`] of the page before.
     async fn find(&self, prefix: &str, _token: Option<String>) -> Result<Page, StoreError> {
@@ -44,6 +62,19 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
 
     /// The names of the folders directly in a folder. The empty path is the whole store.
     async fn folders(&self, folder: &str) -> Result<Vec<String>, StoreError>;
+
+    /// The first `limit` of these folders whose paths, with a `/` at the end, sort after `after`.
+    async fn folders_page(
+        &self,
+        folder: &str,
+        after: &str,
+        limit: usize,
+    ) -> Result<Vec<String>, StoreError> {
+        let mut names = self.folders(folder).await?;
+        names.retain(|name| *format!("{folder}/{name}/") > *after);
+        names.truncate(limit);
+        Ok(names)
+    }
 
     /// Removes those of the files that exist, in any order.
     async fn delete(&self, paths: &[String]) -> Result<(), StoreError>;

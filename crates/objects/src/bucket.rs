@@ -7,13 +7,15 @@ use backup::{Entry, Page};
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use object_store::aws::AmazonS3;
-use object_store::list::{PaginatedListOptions, PaginatedListStore as _};
+use object_store::list::{PaginatedListOptions, PaginatedListResult, PaginatedListStore as _};
 use object_store::path::Path;
 use object_store::{GetOptions, GetRange, ObjectMeta, ObjectStore as _, ObjectStoreExt as _};
 
 use crate::errors::{self, Outcome};
 use crate::waiting::in_time;
 
+/// S3 lists so many keys in a request, unless it is asked for fewer.
+const MOST_KEYS: usize = 1000;
 /// Deleting a file may take as long as sending so many bytes.
 const BYTES_PER_DELETE: u64 = 4 << 10;
 
@@ -91,19 +93,35 @@ impl Bucket {
         Ok(Some(content.into()))
     }
 
+    /// One request of a list. It may return fewer names than `limit`, although more follow.
+    async fn list(
+        &self,
+        (prefix, delimiter): (&str, Option<&'static str>),
+        after: &str,
+        token: Option<String>,
+        limit: usize,
+    ) -> Outcome<PaginatedListResult> {
+        let options = PaginatedListOptions {
+            offset: (token.is_none() && !after.is_empty()).then(|| format!("{}{after}", self.root)),
+            delimiter: delimiter.map(Into::into),
+            max_keys: Some(limit).filter(|it| *it < MOST_KEYS),
+            page_token: token,
+            ..PaginatedListOptions::default()
+        };
+        let start = Some(format!("{}{prefix}", self.root)).filter(|it| !it.is_empty());
+        let mut page = in_time(0, self.client.list_paginated(start.as_deref(), options)).await??;
+        page.page_token.take_if(|it| it.is_empty());
+        Ok(page)
+    }
+
     pub(crate) async fn page(
         &self,
         prefix: &str,
         after: &str,
         token: Option<String>,
+        limit: usize,
     ) -> Outcome<Page> {
-        let options = PaginatedListOptions {
-            offset: (token.is_none() && !after.is_empty()).then(|| format!("{}{after}", self.root)),
-            page_token: token,
-            ..PaginatedListOptions::default()
-        };
-        let start = Some(format!("{}{prefix}", self.root)).filter(|it| !it.is_empty());
-        let page = in_time(0, self.client.list_paginated(start.as_deref(), options)).await??;
+        let page = self.list((prefix, None), after, token, limit).await?;
         let entry = |file: &ObjectMeta| {
             let path = file.location.as_ref().strip_prefix(&self.root)?;
             // S3's console marks a folder by an empty file, whose last `/` the client drops.
@@ -115,7 +133,7 @@ impl Bucket {
         };
         Ok(Page {
             files: page.result.objects.iter().filter_map(entry).collect(),
-            next: page.page_token.filter(|it| !it.is_empty()),
+            next: page.page_token,
         })
     }
 
@@ -128,7 +146,7 @@ impl Bucket {
     ) -> Outcome<Vec<Entry>> {
         let (mut files, mut token) = (Vec::new(), None);
         loop {
-            let page = self.page(prefix, after, token).await?;
+            let page = self.page(prefix, after, token, limit).await?;
             files.extend(page.files);
             token = page.next;
             if token.is_none() || files.len() >= limit {
@@ -137,11 +155,28 @@ impl Bucket {
         }
     }
 
-    pub(crate) async fn folders(&self, folder: &str) -> Outcome<Vec<String>> {
-        let folder = self.key(folder)?;
-        let found = in_time(0, self.client.list_with_delimiter(Some(&folder))).await??;
-        let names = found.common_prefixes.iter().filter_map(Path::filename);
-        Ok(names.map(str::to_owned).collect())
+    /// The same for folders.
+    pub(crate) async fn folders(
+        &self,
+        prefix: &str,
+        after: &str,
+        limit: usize,
+    ) -> Outcome<Vec<String>> {
+        let (mut names, mut token) = (Vec::new(), None);
+        loop {
+            let page = self.list((prefix, Some("/")), after, token, limit).await?;
+            let found = page
+                .result
+                .common_prefixes
+                .iter()
+                .filter_map(Path::filename);
+            let later = found.filter(|name| *format!("{prefix}{name}/") > *after);
+            names.extend(later.map(str::to_owned));
+            token = page.page_token;
+            if token.is_none() || names.len() >= limit {
+                return Ok(names);
+            }
+        }
     }
 
     pub(crate) async fn remove(&self, paths: &[String]) -> Outcome<()> {

@@ -2,6 +2,8 @@
 //!
 //! These functions block.
 
+mod pages;
+
 use std::collections::BTreeSet;
 use std::fs::{self, DirEntry, File, Metadata};
 use std::hash::{BuildHasher as _, RandomState};
@@ -13,7 +15,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use backup::{Entry, Page};
 use bytes::Bytes;
 
-use crate::paths::{checked, folder_of, keep_first};
+pub(crate) use self::pages::Start;
+use crate::paths::{checked, folder_of};
 use crate::waiting::Caller;
 
 /// A file has this name and a number until it is complete.
@@ -102,28 +105,6 @@ impl Directory {
         Ok(Some(content.into()))
     }
 
-    /// At least the first `limit` files, in any order. It skips names that we would not write.
-    pub(crate) fn files(
-        &self,
-        prefix: &str,
-        after: &str,
-        limit: usize,
-        caller: &Caller,
-    ) -> io::Result<Vec<Entry>> {
-        let mut files = Vec::new();
-        self.walk(prefix, caller, |path, entry| {
-            if files.len() / 2 >= limit {
-                keep_first(&mut files, limit);
-            }
-            if path > after && !is_unfinished(entry) && self.has_path(entry, path) {
-                let found = existing(fs::metadata(entry.path()))?.filter(Metadata::is_file);
-                files.extend(found.map(|it| listed(path, &it)).transpose()?);
-            }
-            Ok(())
-        })?;
-        Ok(files)
-    }
-
     /// All files with the prefix. It fails at one that can't be read by its name.
     pub(crate) fn find(&self, prefix: &str, caller: &Caller) -> io::Result<Page> {
         let mut files = Vec::new();
@@ -184,20 +165,6 @@ impl Directory {
             }
         }
         Ok(())
-    }
-
-    /// The folders in a folder that have a file at any depth.
-    pub(crate) fn folders(&self, folder: &str, caller: &Caller) -> io::Result<Vec<String>> {
-        let mut names = Vec::new();
-        for entry in entries(&self.root.join(folder))? {
-            caller.keep_waiting()?;
-            let entry = entry?;
-            // One that can't be read, like `lost+found`, fails only those who look into it.
-            if entry.path().is_dir() && has_file(&entry.path()).unwrap_or(true) {
-                names.extend(entry.file_name().into_string());
-            }
-        }
-        Ok(names)
     }
 
     pub(crate) fn remove(&self, paths: &[String], caller: &Caller) -> io::Result<()> {

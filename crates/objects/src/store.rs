@@ -9,7 +9,7 @@ use backup::{Entry, Page, Refusal, Store, StoreError};
 use bytes::Bytes;
 
 use crate::bucket::Bucket;
-use crate::directory::Directory;
+use crate::directory::{Directory, Start};
 use crate::errors::{self, Outcome};
 use crate::paths::{below, checked, checked_file, folder_of, keep_first};
 use crate::waiting::{Caller, Threads};
@@ -96,7 +96,7 @@ impl Store for Objects {
             Place::Bucket(bucket) => bucket.files(&prefix, &after, limit).await,
             Place::Directory(it) => {
                 self.blocking(it, 0, move |it, caller| {
-                    it.files(&prefix, &after, limit, caller)
+                    it.files(&prefix, Start::After(&after), limit, caller)
                 })
                 .await
             }
@@ -105,11 +105,33 @@ impl Store for Objects {
         Ok(files)
     }
 
+    fn is_directory(&self) -> bool {
+        matches!(self.place, Place::Directory(_))
+    }
+
+    async fn list_back(
+        &self,
+        folder: &str,
+        before: &str,
+        limit: usize,
+    ) -> Result<Vec<Entry>, StoreError> {
+        let (prefix, before) = (self.explained(below(folder))?, before.to_owned());
+        self.explained(match &self.place {
+            Place::Bucket(_) => Err("a bucket can't be listed backwards".into()),
+            Place::Directory(it) => {
+                self.blocking(it, 0, move |it, caller| {
+                    it.files(&prefix, Start::Before(&before), limit, caller)
+                })
+                .await
+            }
+        })
+    }
+
     async fn find(&self, prefix: &str, token: Option<String>) -> Result<Page, StoreError> {
         self.explained(checked(folder_of(prefix)))?;
         let prefix = prefix.to_owned();
         self.explained(match &self.place {
-            Place::Bucket(bucket) => bucket.page(&prefix, "", token).await,
+            Place::Bucket(bucket) => bucket.page(&prefix, "", token, usize::MAX).await,
             Place::Directory(it) => {
                 self.blocking(it, 0, move |it, caller| it.find(&prefix, caller))
                     .await
@@ -118,15 +140,27 @@ impl Store for Objects {
     }
 
     async fn folders(&self, folder: &str) -> Result<Vec<String>, StoreError> {
-        let folder = self.explained(checked(folder))?;
+        self.folders_page(folder, "", usize::MAX).await
+    }
+
+    async fn folders_page(
+        &self,
+        folder: &str,
+        after: &str,
+        limit: usize,
+    ) -> Result<Vec<String>, StoreError> {
+        let (prefix, after) = (self.explained(below(folder))?, after.to_owned());
         let mut names = self.explained(match &self.place {
-            Place::Bucket(bucket) => bucket.folders(&folder).await,
+            Place::Bucket(bucket) => bucket.folders(&prefix, &after, limit).await,
             Place::Directory(it) => {
-                self.blocking(it, 0, move |it, caller| it.folders(&folder, caller))
-                    .await
+                self.blocking(it, 0, move |it, caller| {
+                    it.folders(&prefix, &after, limit, caller)
+                })
+                .await
             }
         })?;
         names.sort_unstable();
+        names.truncate(limit);
         Ok(names)
     }
 

@@ -59,6 +59,27 @@ pub(crate) async fn check(store: &dyn Store) {
     assert_eq!(store.folders("a").await.unwrap(), ["b"]);
     assert!(store.folders("none").await.unwrap().is_empty());
 
+    for (at, before) in paths.iter().enumerate().filter(|_| store.is_directory()) {
+        let found = store.list_back("", before, 2).await.unwrap();
+        let found = found.iter().rev().map(|it| &it.path);
+        assert!(found.eq(&paths[at.saturating_sub(2)..at]), "{before}");
+    }
+    let numbered = ["n/1/x", "n/3/x", "n/3/y", "n/5/x"].map(str::to_owned);
+    for path in &numbered {
+        store.put(path, "".into()).await.unwrap();
+    }
+    for (after, expected) in [
+        ("", "13"),
+        ("n/2", "35"),
+        ("n/3", "35"),
+        ("n/4", "5"),
+        ("n/6", ""),
+    ] {
+        let names = store.folders_page("n", after, 2).await.unwrap();
+        assert_eq!(names.concat(), expected, "{after}");
+    }
+    store.delete(&numbered).await.unwrap();
+
     store.delete(&[]).await.unwrap();
     let some = ["a/missing", "a/b/c/2", "none/3"].map(str::to_owned);
     store.delete(&some).await.unwrap();
