@@ -173,6 +173,13 @@ groups:
           summary: Backups are held up
           description: "`minidynamo status` has the reason, such as a backup store that is full, unreachable or refuses the keys."
 
+      - alert: MinidynamoTableUnprotected
+        expr: max by (table) (minidynamo_backup_unprotected) == 1
+        for: 10m
+        annotations:
+          summary: A table is not protected
+          description: "It lacks its scheduled backup or its point-in-time recovery, and `minidynamo status` says why."
+
       - alert: MinidynamoWrongBackupStore
         expr: minidynamo_backup_store_trouble == 1
         for: 5m

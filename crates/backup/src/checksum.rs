@@ -14,8 +14,11 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-/// The format of all files that this version writes.
-const FORMAT: u32 = 1;
+/// The format of most files.
+pub(crate) const FORMAT: u32 = 1;
+/// That of an `archive.json` with [`crate::Info::has_subfolders`]. A version that does not look into
+/// subfolders must refuse it, or it would miss the newest changes.
+pub(crate) const WITH_SUBFOLDERS: u32 = 2;
 /// No file is larger.
 pub(crate) const MAX_FILE_BYTES: u64 = 128 << 20;
 /// How much text is packed or unpacked at a time.
@@ -48,10 +51,14 @@ pub(crate) fn sha256(bytes: &[u8]) -> String {
 }
 
 pub(crate) fn seal(content: &impl Serialize) -> Bytes {
+    seal_as(FORMAT, content)
+}
+
+pub(crate) fn seal_as(format: u32, content: &impl Serialize) -> Bytes {
     // Can't fail: the keys of all maps are numbers or strings.
     let sealed = serde_json::value::to_raw_value(content).and_then(|content| {
         serde_json::to_vec(&Envelope {
-            format: FORMAT,
+            format,
             sha256: &sha256(content.get().as_bytes()),
             content: &content,
         })
@@ -62,10 +69,10 @@ pub(crate) fn seal(content: &impl Serialize) -> Bytes {
 pub(crate) fn unseal<T: DeserializeOwned>(file: &[u8]) -> Result<T, String> {
     let envelope: Envelope<'_> =
         serde_json::from_slice(file).map_err(|error| format!("is cut or changed: {error}"))?;
-    if envelope.format != FORMAT {
+    if !(FORMAT..=WITH_SUBFOLDERS).contains(&envelope.format) {
         let format = envelope.format;
         return Err(format!(
-            "has format {format}; this version knows format {FORMAT}"
+            "has format {format}; this version knows formats up to {WITH_SUBFOLDERS}"
         ));
     }
     let content = envelope.content.get();

@@ -1,12 +1,18 @@
 //! Garbage collection: removes what no restore within the recovery period needs.
 //!
 //! Its *limit* is one day before the start of that period. The extra day protects running restores,
-//! also those of other clusters. Backups on demand stay until they are deleted.
+//! also those of other clusters. Backups on demand stay until they are deleted, or [expire](crate::expired).
 
+use environment::join_all;
 use model::Timestamp;
 
+use crate::folder::MISSING;
+use crate::repository::DELETED_AT_ONCE;
 use crate::verify::read_back;
-use crate::{Error, Folder, Info, Timeline};
+use crate::{Error, FileName, Folder, Header, Info, Timeline};
+
+/// How many old change files are read at a time.
+const READ_AT_ONCE: usize = 8;
 
 /// The longest recovery period, and the default (DynamoDB's).
 pub const MAX_RECOVERY_DAYS: u32 = dynamodb::backup::MAX_DAYS;
@@ -40,13 +46,20 @@ pub async fn collect(folder: &Folder, retention: Retention) -> Result<(), Error>
         copies.incomplete.retain(|_| !copies.complete.is_empty());
         return remove_abandoned(folder, &copies.incomplete, retention.limit(0)).await;
     }
-    let timeline = Timeline::read_all(folder).await?;
+    let copies = folder.copies().await?;
+    let oldest = copies.complete.first().map(|(_, it)| it.highest.millis());
+    if let Some(limit) = retention.days.map(|days| retention.limit(days))
+        && oldest.is_none_or(|it| it > limit)
+    {
+        return remove_abandoned(folder, &copies.incomplete, limit).await;
+    }
+    let timeline = Timeline::with_copies(folder, copies).await?;
     let recorded = timeline
         .newest
         .as_ref()
         .and_then(|it| it.table.recovery_days);
     let limit = retention.limit(retention.days.or(recorded).unwrap_or(MAX_RECOVERY_DAYS));
-    if retention.days.is_none() && !folder.is_written_since(None, limit).await? {
+    if retention.days.is_none() && !folder.is_written_since(limit).await? {
         folder.withdraw().await?;
         return folder.purge().await;
     }
@@ -57,7 +70,7 @@ pub async fn collect(folder: &Folder, retention: Retention) -> Result<(), Error>
 /// Removes those of the incomplete copies whose writers have died.
 async fn remove_abandoned(folder: &Folder, copies: &[u64], limit: u64) -> Result<(), Error> {
     for &copy in copies {
-        if !folder.is_written_since(Some(copy), limit).await? {
+        if !folder.is_copied_since(copy, limit).await? {
             folder.remove_copy(copy).await?;
         }
     }
@@ -69,7 +82,7 @@ async fn purge_withdrawn(folder: &Folder, retention: Retention) -> Result<(), Er
     let copies = folder.copies().await?;
     let is_withdrawn =
         retention.days.is_none() && copies.complete.is_empty() && copies.damage.is_empty();
-    if is_withdrawn && !folder.is_written_since(None, retention.limit(0)).await? {
+    if is_withdrawn && !folder.is_written_since(retention.limit(0)).await? {
         folder.purge().await?;
     }
     Ok(())
@@ -93,26 +106,63 @@ async fn trim(folder: &Folder, info: &Info, timeline: &Timeline, limit: u64) -> 
     for (copy, _) in older {
         folder.remove_copy(*copy).await?;
     }
-    let mut files = folder.oldest_change_files().await?;
-    // A writer continues from the last file.
-    files.pop_if(|_| !mutant!(GcTakesIdleFiles));
-    let mut garbage = Vec::new();
-    for (name, entry) in files {
-        if entry.modified_millis >= limit && !mutant!(GcTakesIdleFiles) {
-            break;
-        }
+    let is_garbage = |name: &FileName, header: &Header| {
         // Numbers don't tell what a file holds, because two writers advance differently.
-        let is_garbage = if mutant!(GcByFileNumber) {
-            name.number < kept.1.first_change
-        } else {
-            let header = folder.read_header(&name).await?;
-            let has_newest = header.resolved == timeline.resolved() && !mutant!(GcTakesIdleFiles);
-            !has_newest && later.iter().all(|(_, it)| header.precedes(&it.start))
-        };
-        if !is_garbage {
+        if mutant!(GcByFileNumber) {
+            return name.number < kept.1.first_change;
+        }
+        let has_newest = header.resolved == timeline.resolved() && !mutant!(GcTakesIdleFiles);
+        !has_newest && later.iter().all(|(_, it)| header.precedes(&it.start))
+    };
+    remove_changes(folder, limit, is_garbage).await
+}
+
+/// Removes the oldest change files, up to the first one that is needed. One that can't be read
+/// stays, and its error is returned at the end.
+async fn remove_changes(
+    folder: &Folder,
+    limit: u64,
+    is_garbage: impl Fn(&FileName, &Header) -> bool,
+) -> Result<(), Error> {
+    let mut files = folder.changes_from(0).await?;
+    let (mut next, mut garbage, mut unreadable) = (files.next().await?, Vec::new(), None);
+    // Most collections end at the first file.
+    'files: for at_once in (1..).map(|it| READ_AT_ONCE.min(it)) {
+        let mut old = Vec::new();
+        while old.len() < at_once
+            && let Some(file) =
+                next.take_if(|it| it.1.modified_millis < limit || mutant!(GcTakesIdleFiles))
+        {
+            next = files.next().await?;
+            // A writer continues from the last file.
+            old.extend((next.is_some() || mutant!(GcTakesIdleFiles)).then_some(file));
+        }
+        if old.is_empty() {
             break;
         }
-        garbage.push(entry.path);
+        let headers = join_all(old.iter().map(|it| folder.read_header(&it.0))).await;
+        for ((name, entry), header) in old.into_iter().zip(headers) {
+            match header {
+                Ok(header) if is_garbage(&name, &header) => garbage.push(entry.path),
+                Ok(_) => break 'files,
+                Err(Error::Damaged { problem, .. }) if problem == MISSING => {}
+                Err(_) if mutant!(GcTakesUnreadableFile) => garbage.push(entry.path),
+                Err(error) => {
+                    unreadable.get_or_insert(error);
+                    // If the whole store fails, further reads are in vain.
+                    if folder.info().await.is_err() {
+                        break 'files;
+                    }
+                }
+            }
+        }
+        if garbage.len() + READ_AT_ONCE > DELETED_AT_ONCE {
+            folder
+                .repository
+                .delete(&std::mem::take(&mut garbage))
+                .await?;
+        }
     }
-    folder.repository.delete(&garbage).await
+    folder.repository.delete(&garbage).await?;
+    unreadable.map_or(Ok(()), Err)
 }

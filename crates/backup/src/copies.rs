@@ -4,6 +4,7 @@
 //! copy. It is only a cache: the list of folders says which copies exist, and their manifests decide.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use environment::join_all;
 use futures::future::join;
@@ -34,6 +35,17 @@ pub struct Copies {
 }
 
 impl Copies {
+    /// The [`Manifest::first_change`] of the newest one.
+    pub fn first_change(&self) -> u64 {
+        self.complete.last().map_or(0, |(_, it)| it.first_change)
+    }
+
+    /// The [window](crate::Timeline::window) of an archive with all changes up to `latest`.
+    pub fn window(&self, keep_from_millis: u64, latest: u64) -> Option<RangeInclusive<u64>> {
+        let first = self.complete.first()?.1.highest.millis();
+        Some(first.max(keep_from_millis.min(latest))..=latest).filter(|it| !it.is_empty())
+    }
+
     /// The copy for a restore to this time: the newest that serves it, and if possible no suspect.
     pub fn serving(&self, time: Timestamp) -> Option<&(u64, Manifest)> {
         let serving = self.complete.iter().filter(|(_, it)| it.highest <= time);

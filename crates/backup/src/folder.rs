@@ -3,24 +3,23 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io::BufRead;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use environment::Scheduler;
 use items::KeySchema;
 use model::{ArchiveId, Key, Timestamp};
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 
+use crate::changes::Layout;
 use crate::repository::PAGE;
-use crate::{
-    ChangeLine, Copies, End, Entry, Error, Header, Info, Manifest, Repository, StoreError,
-    checksum, lines,
-};
+use crate::{Copies, End, Entry, Error, Info, Manifest, Repository, StoreError, checksum, lines};
 
 /// The problem of a file that is not there.
 pub(crate) const MISSING: &str = "is missing";
 const INFO: &str = "archive.json";
 const END: &str = "end.json";
-const CHANGES: &str = "changes";
 pub(crate) const COPIES: &str = "copies";
 pub(crate) const MANIFEST: &str = "manifest.json";
 /// A restore from this copy has met a damaged file.
@@ -34,6 +33,14 @@ pub struct Folder {
     pub id: ArchiveId,
     /// Whether reading it may update the index of its copies.
     pub(crate) is_own: bool,
+    /// What its `archive.json` said last.
+    pub(crate) has_subfolders: Arc<Mutex<Option<bool>>>,
+}
+
+/// A file of lines that is ready to be stored.
+pub struct Packed {
+    checksum: String,
+    content: Bytes,
 }
 
 /// The name of a file of lines.
@@ -42,6 +49,7 @@ pub struct FileName {
     /// Orders the files. In a copy it is the number of the items up to the end of this file.
     pub number: u64,
     checksum: String,
+    pub(crate) layout: Layout,
 }
 
 impl FileName {
@@ -51,6 +59,7 @@ impl FileName {
         let parsed = Self {
             number: number.parse().ok()?,
             checksum: checksum.to_owned(),
+            layout: Layout::Flat,
         };
         let is_checksum = checksum.len() == 64 && checksum.bytes().all(|it| it.is_ascii_hexdigit());
         (is_checksum && parsed.to_string() == name).then_some(parsed)
@@ -83,7 +92,9 @@ impl Folder {
 
     /// `None` if there is no such archive.
     pub async fn info(&self) -> Result<Option<Info>, Error> {
-        self.read_json(&self.path(INFO)).await
+        let info: Option<Info> = self.read_json(&self.path(INFO)).await?;
+        *self.has_subfolders.lock() = info.as_ref().map(|it| it.has_subfolders);
+        Ok(info)
     }
 
     /// Like [`Self::info`], for an archive that must exist.
@@ -91,11 +102,18 @@ impl Folder {
         self.info().await?.ok_or_else(|| missing(self.path(INFO)))
     }
 
-    /// Creates the archive.
+    /// Creates the archive, or gives it subfolders.
     pub async fn write_info(&self, info: &Info) -> Result<(), Error> {
+        let format = if info.has_subfolders {
+            checksum::WITH_SUBFOLDERS
+        } else {
+            checksum::FORMAT
+        };
         self.repository
-            .put(&self.path(INFO), checksum::seal(info))
-            .await
+            .put(&self.path(INFO), checksum::seal_as(format, info))
+            .await?;
+        *self.has_subfolders.lock() = Some(info.has_subfolders);
+        Ok(())
     }
 
     /// `None` if the archive has not ended, or its end was not recorded.
@@ -156,10 +174,9 @@ impl Folder {
         number: u64,
         items: Vec<Bytes>,
     ) -> Result<FileName, Error> {
-        self.write_lines(&self.copy_path(copy), number, || {
-            Ok(lines::write_items(items))
-        })
-        .await
+        let packed = self.pack(|| Ok(lines::write_items(items))).await?;
+        self.write_lines(&self.copy_path(copy), (Layout::Flat, number), packed)
+            .await
     }
 
     /// Reads a file that a manifest names.
@@ -170,7 +187,8 @@ impl Folder {
         schema: KeySchema,
     ) -> Result<Vec<(Key, Bytes)>, Error> {
         let read = move |text: &mut dyn BufRead| lines::read_items(text, &schema);
-        self.read_lines(&self.copy_path(copy), name, read).await
+        self.read_lines(&self.copy_path(copy), self.in_manifest(name)?, read)
+            .await
     }
 
     /// Like [`Self::read_items`], but decodes only the first key.
@@ -181,54 +199,28 @@ impl Folder {
         schema: KeySchema,
     ) -> Result<Option<Key>, Error> {
         let read = move |text: &mut dyn BufRead| lines::first_key(text, &schema);
-        self.read_lines(&self.copy_path(copy), name, read).await
+        self.read_lines(&self.copy_path(copy), self.in_manifest(name)?, read)
+            .await
     }
 
     /// The files of a copy that exist, in order.
     pub async fn copy_files(&self, copy: u64) -> Result<Vec<(FileName, Entry)>, Error> {
-        self.list_lines(&self.copy_path(copy), 0, usize::MAX).await
-    }
-
-    /// Writes a change file.
-    pub async fn write_changes(
-        &self,
-        number: u64,
-        header: Header,
-        changes: Vec<ChangeLine>,
-    ) -> Result<FileName, Error> {
-        let write = move || lines::write_changes(&header, changes);
-        self.write_lines(&self.path(CHANGES), number, write).await
-    }
-
-    /// Reads a change file.
-    pub async fn read_changes(&self, name: &str) -> Result<(Header, Vec<ChangeLine>), Error> {
-        self.read_lines(&self.path(CHANGES), name, lines::read_changes)
-            .await
-    }
-
-    /// Reads only the first line of a change file. It still verifies the whole file.
-    pub async fn read_header(&self, name: &FileName) -> Result<Header, Error> {
-        self.read_lines(&self.path(CHANGES), &name.to_string(), lines::read_header)
-            .await
-    }
-
-    /// The change files from this number on, in order.
-    pub async fn change_files(&self, first: u64) -> Result<Vec<(FileName, Entry)>, Error> {
-        self.list_lines(&self.path(CHANGES), first, usize::MAX)
-            .await
-    }
-
-    /// The oldest change files, more than any archive gets in some hours.
-    pub(crate) async fn oldest_change_files(&self) -> Result<Vec<(FileName, Entry)>, Error> {
-        self.list_lines(&self.path(CHANGES), 0, PAGE).await
+        let folder = self.copy_path(copy);
+        let named = |entry: Entry| {
+            let name = FileName::parse(entry.path.strip_prefix(&folder)?.strip_prefix('/')?)?;
+            Some((name, entry))
+        };
+        let (mut files, mut after) = (Vec::new(), Some(String::new()));
+        while after.is_some() {
+            let page = self.next_page(&folder, &mut after).await?;
+            files.extend(page.into_iter().filter_map(named));
+        }
+        Ok(files)
     }
 
     /// The error for a gap before this change file.
     pub fn gap_before(&self, name: &FileName) -> Error {
-        let path = self.path(&format!(
-            "{CHANGES}/{:014}-*.gz",
-            name.number.saturating_sub(1)
-        ));
+        let path = self.any_change(name.layout, name.number.saturating_sub(1));
         Error::damaged(path, "is missing, or one before it")
     }
 
@@ -239,12 +231,20 @@ impl Folder {
         });
         let problem =
             format!("and one before it are from two copies of the cluster: restore to {time}");
-        Error::damaged(self.path(&format!("{CHANGES}/{name}")), problem)
+        Error::damaged(
+            self.path(&format!("{}/{name}", name.layout.folder(name.number))),
+            problem,
+        )
     }
 
-    /// The error for change files that end too early, after this number.
-    pub(crate) fn ends_after(&self, number: u64) -> Error {
-        missing(self.path(&format!("{CHANGES}/{:014}-*.gz", number.saturating_add(1))))
+    /// The error for change files that end too early, after this one.
+    pub(crate) fn ends_after(&self, last: Option<&FileName>) -> Error {
+        let (layout, number) = last.map_or((Layout::Flat, 0), |it| (it.layout, it.number));
+        missing(self.any_change(layout, number.saturating_add(1)))
+    }
+
+    fn any_change(&self, layout: Layout, number: u64) -> String {
+        self.path(&format!("{}-*.gz", layout.stem(number)))
     }
 
     /// Makes the archive disappear: nothing offers or finds it afterwards. [`Self::purge`] frees
@@ -271,9 +271,31 @@ impl Folder {
         self.remove_all(&self.copy_path(copy)).await
     }
 
-    /// Whether a file of the archive, or of one copy, was written at this time or later.
-    pub async fn is_written_since(&self, copy: Option<u64>, millis: u64) -> Result<bool, Error> {
-        let folder = copy.map_or_else(|| self.id.to_string(), |copy| self.copy_path(copy));
+    /// Whether a file of the archive was written at this time or later.
+    pub async fn is_written_since(&self, millis: u64) -> Result<bool, Error> {
+        let (root, page) = (self.id.to_string(), self.repository.page);
+        let is_new = |file: &Entry| file.modified_millis >= millis;
+        let first = self.repository.list(&root, "", page).await?;
+        if first.len() < page || first.iter().any(is_new) {
+            return Ok(first.iter().any(is_new));
+        }
+        // In a large archive, a writer adds to the changes or to an incomplete copy, or ends it.
+        let newest = self.newest_changes(0).await?;
+        let end = self.repository.list(&root, &self.path("end"), 1).await?;
+        if newest.listed().map(|it| &it.1).chain(&end).any(is_new) {
+            return Ok(true);
+        }
+        for copy in self.copies_for(Timestamp::ZERO).await?.incomplete {
+            if self.is_copied_since(copy, millis).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// The same for the files of one copy.
+    pub(crate) async fn is_copied_since(&self, copy: u64, millis: u64) -> Result<bool, Error> {
+        let folder = self.copy_path(copy);
         let mut after = Some(String::new());
         while after.is_some() {
             let files = self.next_page(&folder, &mut after).await?;
@@ -302,7 +324,7 @@ impl Folder {
     ) -> Result<Vec<Entry>, Error> {
         let files = self
             .repository
-            .list(folder, after.as_deref().unwrap_or_default())
+            .list(folder, after.as_deref().unwrap_or_default(), PAGE)
             .await?;
         *after = files.get(PAGE - 1).map(|last| last.path.clone());
         Ok(files)
@@ -329,60 +351,48 @@ impl Folder {
         content.map_err(|problem| Error::damaged(path, problem))
     }
 
-    /// It stops once it has at least `enough` files.
-    async fn list_lines(
+    /// Encodes and compresses a file of lines.
+    pub(crate) async fn pack(
         &self,
-        folder: &str,
-        first: u64,
-        enough: usize,
-    ) -> Result<Vec<(FileName, Entry)>, Error> {
-        let named = |entry: Entry| {
-            let name = FileName::parse(entry.path.strip_prefix(folder)?.strip_prefix('/')?)?;
-            Some((name, entry))
+        write: impl FnOnce() -> Result<Bytes, String> + Send + 'static,
+    ) -> Result<Packed, Error> {
+        let pack = || {
+            let content = write()?;
+            let checksum = checksum::sha256(&content);
+            Ok(Packed { checksum, content })
         };
-        let (mut files, mut after) = (Vec::new(), Some(format!("{folder}/{first:014}")));
-        while after.is_some() && files.len() < enough {
-            files.extend(
-                self.next_page(folder, &mut after)
-                    .await?
-                    .into_iter()
-                    .filter_map(named),
-            );
-        }
-        Ok(files)
+        Ok(self.repository.compute(pack).await?.map_err(StoreError)?)
     }
 
-    async fn write_lines(
+    pub(crate) async fn write_lines(
         &self,
         folder: &str,
-        number: u64,
-        write: impl FnOnce() -> Result<Bytes, String> + Send + 'static,
+        (layout, number): (Layout, u64),
+        Packed { checksum, content }: Packed,
     ) -> Result<FileName, Error> {
-        let pack = || {
-            let file = write()?;
-            Ok((checksum::sha256(&file), file))
+        let name = FileName {
+            number,
+            checksum,
+            layout,
         };
-        let (checksum, file) = self.repository.compute(pack).await?.map_err(StoreError)?;
-        let name = FileName { number, checksum };
         self.repository
-            .put(&format!("{folder}/{name}"), file)
+            .put(&format!("{folder}/{name}"), content)
             .await?;
         Ok(name)
     }
 
-    /// `name` may come from a manifest, so it is checked before it becomes part of a path.
-    async fn read_lines<T: Send + 'static>(
+    /// Checks a name from a manifest, before it becomes part of a path.
+    pub(crate) fn in_manifest(&self, name: &str) -> Result<FileName, Error> {
+        let invalid = || Error::damaged(self.path(COPIES), "has a manifest with an invalid name");
+        FileName::parse(name).ok_or_else(invalid)
+    }
+
+    pub(crate) async fn read_lines<T: Send + 'static>(
         &self,
         folder: &str,
-        name: &str,
+        name: FileName,
         read: impl FnOnce(&mut dyn BufRead) -> Result<T, String> + Send + 'static,
     ) -> Result<T, Error> {
-        let Some(name) = FileName::parse(name) else {
-            return Err(Error::damaged(
-                folder,
-                "has a manifest with an invalid name",
-            ));
-        };
         let path = format!("{folder}/{name}");
         let Some(file) = self.repository.get(&path).await? else {
             return Err(missing(path));

@@ -10,15 +10,17 @@
 //! | on demand | the old item | undoes the changes after *T*, newest first |
 //!
 //! ```text
+//! CLUSTER/TABLE/backups.json                        Summaries, as a cache
 //! CLUSTER/TABLE/ARCHIVE/archive.json                an Info
 //!                       end.json                    an End, if it was stopped or broke
 //!                       changes/NUMBER-SHA256.gz    a Header, then one change on each line
+//!                       later-changes/M/T/…         the same, in folders for millions and thousands
 //!                       copies.json                 the times of the copies, as a cache
 //!                       copies/ID/NUMBER-SHA256.gz  one item on each line
 //!                       copies/ID/manifest.json     a Manifest. It is written last
 //! ```
 //!
-//! Other files never change, and each read verifies a checksum. Two routers may write an archive at once,
+//! Files of lines never change, and each read verifies a checksum. Two routers may write an archive at once,
 //! without locks. So change files may overlap and share a number. A reader goes in the order of the
 //! names, skips the positions that it has had, and fails at a gap.
 //!
@@ -31,6 +33,7 @@
 //! | [`replay`] | the writes of a restore |
 //! | [`verify`] | checks all files of an archive |
 //! | [`collect`] | removes what is older than the recovery period |
+//! | [`expired`] | finds the scheduled backups that may be deleted |
 
 #![warn(missing_docs)]
 
@@ -38,9 +41,11 @@
 #[path = "../../../tools/mutants/src/site.rs"]
 mod mutant;
 
+mod changes;
 mod checksum;
 mod collect;
 mod copies;
+mod expiry;
 mod folder;
 mod lineage;
 mod lines;
@@ -49,20 +54,26 @@ mod records;
 mod replay;
 mod repository;
 mod store;
+mod summaries;
 #[cfg(test)]
 mod tests;
 mod timeline;
 mod verify;
 
+pub use changes::{ChangeFiles, MOST_LAG};
 pub use collect::{MAX_RECOVERY_DAYS, Retention, collect};
 pub use copies::Copies;
-pub use folder::{FileName, Folder};
+pub use expiry::expired;
+pub use folder::{FileName, Folder, Packed};
 pub use lines::ChangeLine;
 pub use memory::MemoryStore;
-pub use records::{Definition, End, Ending, Gap, Header, Info, Manifest, Origin, Positions};
+pub use records::{
+    Definition, End, Ending, Gap, Header, Info, Manifest, Origin, Positions, Scheduled,
+};
 pub use replay::{Target, replay};
-pub use repository::Repository;
+pub use repository::{LISTED_AT_ONCE, Repository};
 pub use store::{Entry, Page, Refusal, Store, StoreError};
+pub use summaries::{FEW_BACKUPS, Summaries, Summary};
 pub use timeline::Timeline;
 pub use verify::{Verified, verify};
 

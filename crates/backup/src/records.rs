@@ -50,6 +50,21 @@ pub struct Info {
     pub sources: Vec<u32>,
     /// The archive continues one that broke.
     pub gap: Option<Gap>,
+    /// New change files go into subfolders. Only this field changes, once.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_subfolders: bool,
+    /// `None` unless the cluster's schedule has made this backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scheduled: Option<Scheduled>,
+}
+
+/// What a scheduled backup records, so that later settings don't change its fate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Scheduled {
+    /// The start of the schedule's interval for which it was made.
+    pub slot_millis: u64,
+    /// From this time on it may be deleted. `None`: it stays.
+    pub expiry_millis: Option<u64>,
 }
 
 /// The time between a broken archive and the next one.

@@ -11,16 +11,20 @@
 
 mod copy;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::stream::{self, BoxStream, StreamExt as _};
+use futures::future::BoxFuture;
+use futures::stream::{self, StreamExt as _};
 use model::{IndexWrite, Key, Timestamp};
 
 use crate::folder::MISSING;
 use crate::lineage::Lineage;
-use crate::{ChangeLine, Error, Folder, Header, Manifest, Positions, StoreError};
+use crate::{
+    ChangeFiles, ChangeLine, Error, FileName, Folder, Header, MOST_LAG, Manifest, Positions,
+    StoreError,
+};
 
 /// The source of the copy's items. No shard has this number.
 const COPY: u32 = u32::MAX;
@@ -95,11 +99,13 @@ async fn undo<T: Target>(
     time: Timestamp,
     target: &mut T,
 ) -> Result<(), T::Error> {
-    let mut names = manifest.changes.clone();
+    let names = manifest.changes.iter().map(|it| folder.in_manifest(it));
+    let mut names = names.collect::<Result<Vec<_>, _>>()?;
     if !mutant!(UndoForwards) {
         names.reverse();
     }
-    let (mut files, mut last) = (change_files(folder, names), 0);
+    let reads = stream::iter(names).map(|name| begin_read(folder, name));
+    let (mut files, mut last) = (reads.buffered(READ_AHEAD).boxed(), 0);
     while let Some(file) = files.next().await {
         let (_, mut changes) = file?;
         changes.retain(|change| change.timestamp > time);
@@ -120,34 +126,35 @@ async fn redo<T: Target>(
     target: &mut T,
 ) -> Result<(), T::Error> {
     let mut had = manifest.start.clone();
-    let mut first = manifest.first_change;
-    loop {
-        match redo_from(folder, first, time, &mut had, target).await? {
-            None => return Ok(()),
-            Some(lack) if first == 0 => return Err(lack.into()),
-            // Another writer may have put later changes under an earlier number.
-            Some(_) => first = 0,
-        }
+    let usual = manifest.first_change;
+    let mut lack = redo_from(folder, (usual, usual), time, &mut had, target).await?;
+    if lack.is_some() && usual > 0 {
+        // Another writer may have put later changes under an earlier number.
+        let first = usual.saturating_sub(MOST_LAG);
+        lack = redo_from(folder, (first, usual), time, &mut had, target).await?;
     }
+    lack.map_or(Ok(()), |lack| Err(lack.into()))
 }
 
-/// Repeats the changes in the files from the number `first` on. Returns what is lacking to reach
-/// `time`.
+/// Repeats the changes in the files from the number `first` on. Those below `usual` may be garbage.
+/// Returns what is lacking to reach `time`.
 async fn redo_from<T: Target>(
     folder: &Folder,
-    first: u64,
+    (first, usual): (u64, u64),
     time: Timestamp,
     had: &mut Positions,
     target: &mut T,
 ) -> Result<Option<Error>, T::Error> {
-    let listed = folder.change_files(first).await?;
-    let mut files = change_files(folder, listed.iter().map(|it| it.0.to_string()).collect());
-    let mut names = listed.iter().map(|(name, _)| name);
-    let mut lineage = Lineage::default();
-    while let Some((name, file)) = names.next().zip(files.next().await) {
+    let (mut names, mut files) = (folder.changes_from(first).await?, ReadAhead::new(folder));
+    let (mut lineage, mut last) = (Lineage::default(), None);
+    while let Some((name, file)) = files.next_of(&mut names).await? {
+        let name = &*last.insert(name);
         let (header, changes) = match file {
-            // Garbage collection has removed it since the list. A file that is needed leaves a gap.
-            Err(Error::Damaged { problem, .. }) if problem == MISSING => continue,
+            // Garbage collection has removed it since the list, or kept it because it is damaged.
+            // A file that is needed leaves a gap.
+            Err(Error::Damaged { problem, .. }) if problem == MISSING || name.number < usual => {
+                continue;
+            }
             file => file?,
         };
         lineage.check(folder, name, &header)?;
@@ -189,32 +196,57 @@ async fn redo_from<T: Target>(
             .await?;
         if header.resolved >= Some(time) {
             // The first files of a fork have the same number.
-            while let Some(rival) = names.next().filter(|it| it.number == name.number) {
-                match files.next().await {
-                    Some(Ok((header, _))) => lineage.check(folder, rival, &header)?,
-                    Some(Err(error)) if !error.is_damage() => return Err(error.into()),
-                    _ => {}
+            while let Some((rival, file)) = files.next_of(&mut names).await?
+                && rival.number == name.number
+            {
+                match file {
+                    Ok((header, _)) => lineage.check(folder, &rival, &header)?,
+                    Err(error) if !error.is_damage() => return Err(error.into()),
+                    Err(_) => {}
                 }
             }
             return Ok(None);
         }
     }
-    Ok(Some(folder.ends_after(
-        listed.last().map_or(0, |(name, _)| name.number),
-    )))
+    Ok(Some(folder.ends_after(last.as_ref())))
 }
 
 type ChangeFile = Result<(Header, Vec<ChangeLine>), Error>;
 
-fn change_files(folder: &Folder, names: Vec<String>) -> BoxStream<'static, ChangeFile> {
+/// A read must go on while the caller loads, or its time would run out.
+fn begin_read(folder: &Folder, name: FileName) -> BoxFuture<'static, ChangeFile> {
     let folder = folder.clone();
-    let read = move |name: String| {
-        let folder = folder.clone();
-        // A read must go on while the caller loads, or its time would run out.
-        let read = tokio::spawn(async move { folder.read_changes(&name).await });
-        async { read.await.map_err(|error| StoreError(error.to_string()))? }
-    };
-    stream::iter(names).map(read).buffered(READ_AHEAD).boxed()
+    let read = tokio::spawn(async move { folder.read_changes(&name).await });
+    Box::pin(async { read.await.map_err(|error| StoreError(error.to_string()))? })
+}
+
+/// The reads of the next files in a list.
+struct ReadAhead<'a> {
+    folder: &'a Folder,
+    reads: VecDeque<(FileName, BoxFuture<'static, ChangeFile>)>,
+}
+
+impl<'a> ReadAhead<'a> {
+    fn new(folder: &'a Folder) -> Self {
+        let reads = VecDeque::new();
+        Self { folder, reads }
+    }
+
+    async fn next_of(
+        &mut self,
+        names: &mut ChangeFiles,
+    ) -> Result<Option<(FileName, ChangeFile)>, Error> {
+        while self.reads.len() < READ_AHEAD
+            && let Some((name, _)) = names.next().await?
+        {
+            self.reads
+                .push_back((name.clone(), begin_read(self.folder, name)));
+        }
+        Ok(match self.reads.pop_front() {
+            Some((name, read)) => Some((name, read.await)),
+            None => None,
+        })
+    }
 }
 
 /// Writes with the positions that follow `before`.

@@ -13,10 +13,12 @@ use crate::{Entry, Error, Folder, Store, StoreError};
 
 /// How many requests for small files or lists are made at a time.
 pub(crate) const AT_ONCE: usize = 16;
-/// How many files are listed at a time. The archive of a busy table has millions.
+/// How many names S3 lists in one request.
+pub const LISTED_AT_ONCE: usize = 1000;
+/// How many files are listed at a time if all are needed, or if each list reads all names anyway.
 pub(crate) const PAGE: usize = 50_000;
 /// How many files one request removes.
-const DELETED_AT_ONCE: usize = 1000;
+pub(crate) const DELETED_AT_ONCE: usize = 1000;
 
 /// Finds the archives in a store. Clones share the store.
 #[derive(Debug, Clone)]
@@ -26,6 +28,8 @@ pub struct Repository {
     /// Packing and unpacking wait for its slices.
     pub(crate) scheduler: Option<Scheduler>,
     timeout: Duration,
+    /// How many change files are listed at a time.
+    pub(crate) page: usize,
 }
 
 impl Repository {
@@ -36,6 +40,7 @@ impl Repository {
             offload,
             scheduler: None,
             timeout,
+            page: LISTED_AT_ONCE,
         }
     }
 
@@ -44,46 +49,77 @@ impl Repository {
         Folder {
             repository: self.clone(),
             is_own: false,
+            has_subfolders: Arc::default(),
             id,
         }
     }
 
-    /// The archives of the tables that are wanted, oldest first. Other files are ignored.
-    pub async fn archives(
-        &self,
-        is_wanted: impl Fn(ClusterId, TableId) -> bool,
-    ) -> Result<Vec<ArchiveId>, Error> {
+    /// The same store with lists of so many names. Tests make them short.
+    #[must_use]
+    pub fn with_page(self, page: usize) -> Self {
+        Self { page, ..self }
+    }
+
+    /// The same store for background work, which packs or unpacks each file in a slice.
+    #[must_use]
+    pub fn in_background(mut self, scheduler: &Scheduler) -> Self {
+        self.scheduler = Some(scheduler.clone());
+        self
+    }
+
+    /// The tables that have a folder. Other files are ignored.
+    pub async fn tables(&self) -> Result<Vec<(ClusterId, TableId)>, Error> {
         let mut tables = Vec::new();
         for cluster in self.numbered::<ClusterId>("").await? {
             let found = self.numbered::<TableId>(&cluster.to_string()).await?;
             tables.extend(found.into_iter().map(|table| (cluster, table)));
         }
+        Ok(tables)
+    }
+
+    /// The archives of the tables that are wanted, oldest first.
+    pub async fn archives(
+        &self,
+        is_wanted: impl Fn(ClusterId, TableId) -> bool,
+    ) -> Result<Vec<ArchiveId>, Error> {
+        let mut tables = self.tables().await?;
         tables.retain(|&(cluster, table)| is_wanted(cluster, table));
         let mut archives = Vec::new();
         for some in tables.chunks(AT_ONCE) {
             let lists = some
                 .iter()
-                .map(|&(cluster, table)| self.archives_of(cluster, table));
+                .map(|&table| self.archives_from(table, 0, usize::MAX));
             archives.extend(try_join_all(lists).await?.into_iter().flatten());
         }
         archives.sort_unstable();
         Ok(archives)
     }
 
-    /// The archives of one table, oldest first.
-    pub async fn archives_of(
+    /// Up to `limit` archives of one table from the number `first` on, oldest first.
+    pub async fn archives_from(
         &self,
-        cluster: ClusterId,
-        table: TableId,
+        (cluster, table): (ClusterId, TableId),
+        first: u64,
+        limit: usize,
     ) -> Result<Vec<ArchiveId>, Error> {
-        let mut numbers = self.numbered::<u64>(&format!("{cluster}/{table}")).await?;
-        numbers.sort_unstable();
+        let (folder, page) = (format!("{cluster}/{table}"), limit.min(PAGE));
         let id = |number| ArchiveId {
             number,
             table,
             cluster,
         };
-        Ok(numbers.into_iter().map(id).collect())
+        let (mut ids, mut after) = (Vec::new(), Some(format!("{folder}/{first:014}")));
+        while let Some(start) = after.filter(|_| ids.len() < limit) {
+            let names = self
+                .in_time(self.store.folders_page(&folder, &start, page))
+                .await?;
+            after = names.get(page - 1).map(|last| format!("{folder}/{last}/~"));
+            let numbers = names.iter().filter_map(|name| name.parse().ok());
+            ids.extend(numbers.filter(|number| *number >= first).map(id));
+        }
+        ids.sort_unstable();
+        ids.truncate(limit);
+        Ok(ids)
     }
 
     /// The time by the store's clock. It writes a small file to find out.
@@ -91,7 +127,7 @@ impl Repository {
         let folder = format!("{cluster}/clock");
         self.put(&format!("{folder}/now"), Bytes::from_static(b"\n"))
             .await?;
-        let written = self.list(&folder, "").await?;
+        let written = self.list(&folder, "", PAGE).await?;
         let now = written.iter().map(|entry| entry.modified_millis).min();
         Ok(now.ok_or_else(|| {
             StoreError("it does not list a file that it has confirmed".to_owned())
@@ -111,9 +147,27 @@ impl Repository {
         self.in_time(self.store.folders(folder)).await
     }
 
-    /// Up to [`PAGE`] files.
-    pub(crate) async fn list(&self, folder: &str, after: &str) -> Result<Vec<Entry>, Error> {
-        self.in_time(self.store.list_page(folder, after, PAGE))
+    pub(crate) fn is_directory(&self) -> bool {
+        self.store.is_directory()
+    }
+
+    pub(crate) async fn list(
+        &self,
+        folder: &str,
+        after: &str,
+        limit: usize,
+    ) -> Result<Vec<Entry>, Error> {
+        self.in_time(self.store.list_page(folder, after, limit))
+            .await
+    }
+
+    pub(crate) async fn list_back(
+        &self,
+        folder: &str,
+        before: &str,
+        limit: usize,
+    ) -> Result<Vec<Entry>, Error> {
+        self.in_time(self.store.list_back(folder, before, limit))
             .await
     }
 

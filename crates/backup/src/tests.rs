@@ -13,7 +13,9 @@ use model::{ArchiveId, ClusterId, IndexWrite, Key, NodeId, Table, TableId, Times
 
 use super::*;
 
+mod expiry;
 mod forks;
+mod long_histories;
 mod many_copies;
 mod parts;
 mod splits;
@@ -65,6 +67,8 @@ impl Archive {
             time,
             sources: vec![0],
             gap: None,
+            has_subfolders: false,
+            scheduled: None,
         };
         folder.write_info(&info).await.unwrap();
         Self {
@@ -384,9 +388,17 @@ async fn garbage_collection_keeps_backups_on_demand_and_the_copies_before_a_dama
 
 /// `dev` has written these files. They never change: a new format gets a sample of its own.
 #[tokio::test]
-async fn the_archives_of_format_1_are_restored() {
+async fn the_archives_of_each_format_are_restored() {
+    assert_eq!(
+        restored_sample("samples/format-1").await,
+        ["a=2 c=3", "a=2 b=1"]
+    );
+    assert_eq!(restored_sample("samples/format-2").await, ["a=2 c=3"]);
+}
+
+async fn restored_sample(path: &str) -> Vec<String> {
     let store = Arc::new(MemoryStore::new(|| 0));
-    let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("samples/format-1");
+    let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
     let mut paths = vec![root.clone()];
     while let Some(path) = paths.pop() {
         if let Ok(entries) = path.read_dir() {
@@ -422,7 +434,7 @@ async fn the_archives_of_format_1_are_restored() {
         .unwrap();
         restored.push(items.0.into_values().collect::<Vec<_>>().join(" "));
     }
-    assert_eq!(restored, ["a=2 c=3", "a=2 b=1"]);
+    restored
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use model::Timestamp;
 
-use crate::{Copies, Error, Folder, Header};
+use crate::{ChangeFiles, Copies, Error, Folder, Header, MOST_LAG};
 
 /// Two writers may number their files differently. So the newest resolved time is searched in the
 /// files with this many numbers. Failed attempts may have left many files under one number.
@@ -13,7 +13,7 @@ const LAST_NUMBERS: u64 = 4;
 const MOST_REPEATS: u64 = 64;
 
 /// What a continuous archive holds.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Timeline {
     /// Its oldest and its newest copy, and perhaps others.
     pub copies: Copies,
@@ -40,24 +40,31 @@ impl Timeline {
         Self::with_copies(folder, folder.copies().await?).await
     }
 
-    async fn with_copies(folder: &Folder, copies: Copies) -> Result<Self, Error> {
-        let first = copies.complete.last().map_or(0, |(_, it)| it.first_change);
+    pub(crate) async fn with_copies(folder: &Folder, copies: Copies) -> Result<Self, Error> {
+        let files = folder.newest_changes(copies.first_change()).await?;
+        Self::with_files(folder, copies, files).await
+    }
+
+    /// The same with the result of [`Folder::newest_changes`].
+    pub async fn with_files(
+        folder: &Folder,
+        copies: Copies,
+        mut files: ChangeFiles,
+    ) -> Result<Self, Error> {
+        let last = files.newest_number();
+        let first = Some(copies.first_change()).filter(|it| *it <= last);
+        let oldest = first.unwrap_or(0).max(last.saturating_sub(MOST_LAG));
         let mut timeline = Self {
             copies,
             newest: None,
             damage: None,
         };
-        let mut files = folder.change_files(first).await?;
-        if files.is_empty() && first > 0 {
-            files = folder.change_files(0).await?;
-        }
-        let last = files.last().map_or(0, |(name, _)| name.number);
         let mut counted = last;
-        for (name, _) in files.iter().rev() {
+        while let Some((name, _)) = files.next_down_to(oldest).await? {
             if counted.saturating_sub(name.number) >= LAST_NUMBERS && timeline.newest.is_some() {
                 break;
             }
-            match folder.read_header(name).await {
+            match folder.read_header(&name).await {
                 Ok(header) if header.resolved > timeline.resolved() => {
                     timeline.newest = Some(header);
                 }
@@ -81,7 +88,6 @@ impl Timeline {
     /// recovery period. The newest moment stays, however old it is.
     pub fn window(&self, keep_from_millis: u64) -> Option<RangeInclusive<u64>> {
         let latest = self.resolved()?.ended_millis();
-        let first = self.copies.complete.first()?.1.highest.millis();
-        Some(first.max(keep_from_millis.min(latest))..=latest).filter(|it| !it.is_empty())
+        self.copies.window(keep_from_millis, latest)
     }
 }

@@ -1,9 +1,13 @@
 //! Checks an archive without restoring it: all checksums, all lines, and that no file is missing.
 
+use environment::join_all;
 use items::KeySchema;
 
 use crate::lineage::Lineage;
 use crate::{Error, Folder, Manifest};
+
+/// How many files of a copy are checked at a time.
+const AT_ONCE: usize = 4;
 
 /// What [`verify`] has found so far.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -44,26 +48,37 @@ pub async fn verify(
     if copies.complete.is_empty() && copies.damage.is_empty() {
         found.damage.push(folder.lacks_copy(&copies));
     }
-    let changes = match info.time {
-        Some(_) => Vec::new(),
-        None => folder.change_files(0).await?,
-    };
+    let mut changes = folder.changes_from(0).await?;
+    // The check ends with the file that is the last one now.
+    let (mut counted, mut count, mut last) = (changes.clone(), 0, None);
+    while info.time.is_none()
+        && let Some((name, _)) = counted.next().await?
+    {
+        (count, last) = (count + 1, Some(name));
+    }
     let listed = copies
         .complete
         .iter()
         .map(|(_, it)| it.files.len() + it.changes.len());
-    (found.files, found.checked) = ((listed.sum::<usize>() + changes.len()) as u64, 0);
+    (found.files, found.checked) = ((listed.sum::<usize>() + count) as u64, 0);
     for (copy, manifest) in &copies.complete {
-        for name in &manifest.files {
-            found.note(
-                folder
-                    .read_items(*copy, name, info.table.settings.schema.clone())
-                    .await,
-            )?;
-            progress(&found);
+        for some in manifest.files.chunks(AT_ONCE) {
+            let check = |name| check_items(folder, *copy, name, &info.table.settings.schema);
+            for checked in join_all(
+                some.iter()
+                    .map(String::as_str)
+                    .map(check)
+                    .collect::<Vec<_>>(),
+            )
+            .await
+            {
+                found.note(checked)?;
+                progress(&found);
+            }
         }
         for name in &manifest.changes {
-            found.note(folder.read_changes(name).await)?;
+            let read = async { folder.read_changes(&folder.in_manifest(name)?).await };
+            found.note(read.await)?;
             progress(&found);
         }
     }
@@ -71,10 +86,10 @@ pub async fn verify(
     let mut had = oldest.map(|it| it.start.clone()).unwrap_or_default();
     let (mut follows_damage, mut resolved) = (false, None);
     let (mut lineage, mut fork) = (Lineage::default(), None);
-    for (name, _) in &changes {
-        let header = found
-            .note(folder.read_changes(&name.to_string()).await)?
-            .map(|it| it.0);
+    while let Some((name, _)) = &changes.next().await?
+        && Some(name) <= last.as_ref()
+    {
+        let header = found.note(folder.read_changes(name).await)?.map(|it| it.0);
         if let Some(header) = &header {
             // Without a copy, nothing says where a source must begin.
             for (&source, &before) in header.before.iter().filter(|_| oldest.is_none()) {
@@ -92,11 +107,25 @@ pub async fn verify(
     }
     found.damage.extend(fork);
     if info.time.is_none() && resolved < oldest.map(|it| it.highest) && !follows_damage {
-        found
-            .damage
-            .push(folder.ends_after(changes.last().map_or(0, |it| it.0.number)));
+        found.damage.push(folder.ends_after(last.as_ref()));
     }
     Ok(found)
+}
+
+/// A large copy takes hours, so one failed request does not end its check.
+async fn check_items(
+    folder: &Folder,
+    copy: u64,
+    name: &str,
+    schema: &KeySchema,
+) -> Result<(), Error> {
+    match folder.read_items(copy, name, schema.clone()).await {
+        Err(Error::Store(_)) => folder
+            .read_items(copy, name, schema.clone())
+            .await
+            .map(drop),
+        read => read.map(drop),
+    }
 }
 
 /// Fails unless all files of a copy can be read.
@@ -106,7 +135,7 @@ pub(crate) async fn read_back(
     schema: &KeySchema,
 ) -> Result<(), Error> {
     for name in &manifest.files {
-        folder.read_items(*copy, name, schema.clone()).await?;
+        check_items(folder, *copy, name, schema).await?;
     }
     Ok(())
 }

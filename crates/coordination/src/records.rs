@@ -271,6 +271,9 @@ pub struct BackupIdsRecord {
 pub struct BackupsRecord {
     /// The newest moment to which each table can be restored, in milliseconds since the Unix epoch.
     pub restorable: BTreeMap<TableId, u64>,
+    /// The time of each table's newest complete scheduled backup. 0 if it has none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub backed_up: BTreeMap<TableId, u64>,
     /// What keeps the archives of some tables from growing.
     pub troubles: BTreeMap<TableId, String>,
     /// Why other work waits, by its description.

@@ -7,7 +7,7 @@ mod tests;
 
 use std::ops::RangeInclusive;
 
-use model::{ArchiveId, Table, TableName};
+use model::{ArchiveId, Table, TableName, TableSettings};
 use serde_json::{Value, json};
 
 use crate::constraints::{Constraints, Member};
@@ -156,8 +156,15 @@ pub struct ListBackups {
     pub after: Option<(u64, u32)>,
     /// The size of the page.
     pub limit: usize,
+    /// Only backups with these times.
+    pub millis: std::ops::Range<u64>,
+    /// Our own member: only backups on demand with this name.
+    pub name: Option<String>,
+    /// Our own member: only among so many of the newest archives.
+    pub newest: Option<usize>,
+    /// The same for each table.
+    pub newest_per_table: Option<usize>,
     kind: &'static str,
-    millis: std::ops::Range<u64>,
 }
 
 impl ListBackups {
@@ -171,6 +178,9 @@ impl ListBackups {
             "BackupType",
             &["USER", "SYSTEM", "AWS_BACKUP", "ALL"],
         )?;
+        let name = constraints.text(&member, "BackupName", 0..=1024, str::len)?;
+        let newest = constraints.number(&member, "Newest", 1..=i32::MAX.into())?;
+        let per_table = constraints.number(&member, "NewestPerTable", 1..=i32::MAX.into())?;
         constraints.check()?;
         let after = BackupArn::of_member(request, "ExclusiveStartBackupArn")?;
         let from = millis(request, "TimeRangeLowerBound")?.unwrap_or(0);
@@ -188,15 +198,42 @@ impl ListBackups {
             limit: limit.unwrap_or(MAX_PAGE.into()) as usize,
             kind: kind.unwrap_or("USER"),
             millis: from..to,
+            name: name.map(str::to_owned),
+            newest: newest.map(|it| it as usize),
+            newest_per_table: per_table.map(|it| it as usize),
         })
+    }
+
+    /// The histories of a table that have ended.
+    pub fn histories(table: TableName) -> Self {
+        Self {
+            table: Some(table),
+            after: None,
+            limit: usize::MAX,
+            millis: 0..u64::MAX,
+            name: None,
+            newest: None,
+            newest_per_table: None,
+            kind: "SYSTEM",
+        }
     }
 
     /// Whether the request asks for such an archive of this table, which has this time.
     pub fn wants(&self, table: &TableName, is_on_demand: bool, millis: u64) -> bool {
-        let kind = if is_on_demand { "USER" } else { "SYSTEM" };
         self.table.as_ref().is_none_or(|it| it == table)
-            && [kind, "ALL"].contains(&self.kind)
+            && self.wants_kind(is_on_demand)
             && self.millis.contains(&millis)
+    }
+
+    /// Whether it asks for backups on demand, or for histories.
+    pub fn wants_kind(&self, is_on_demand: bool) -> bool {
+        let kind = if is_on_demand { "USER" } else { "SYSTEM" };
+        [kind, "ALL"].contains(&self.kind)
+    }
+
+    /// Whether it asks for a backup with this name. A history has none.
+    pub fn wants_name(&self, name: Option<&str>) -> bool {
+        self.name.is_none() || self.name.as_deref() == name
     }
 }
 
@@ -241,6 +278,32 @@ pub fn recovery(days: u32, window: Option<&RangeInclusive<u64>>) -> String {
     let description =
         json!({"ContinuousBackupsStatus": "ENABLED", "PointInTimeRecoveryDescription": recovery});
     json!({ "ContinuousBackupsDescription": description }).to_string()
+}
+
+/// The time that a client means. Some SDKs cut off the milliseconds of `EarliestRestorableDateTime`
+/// when they send it back. Any other time before the window is not taken for its start.
+pub fn meant_millis(asked: u64, earliest: u64) -> u64 {
+    if asked == earliest - earliest % 1000 {
+        earliest
+    } else {
+        asked
+    }
+}
+
+/// The member of a table's stored description that keeps the cluster from turning point-in-time
+/// recovery on.
+pub(crate) const DECLINED: &str = "RecoveryDeclined";
+
+/// Whether somebody has turned point-in-time recovery off for this table.
+pub fn is_declined(settings: &TableSettings) -> bool {
+    table::stored(settings)[DECLINED] == true
+}
+
+/// Notes that.
+pub fn decline(settings: &mut TableSettings) {
+    let mut stored = table::stored(settings);
+    table::merge(&mut stored, &json!({ DECLINED: true }));
+    settings.description = stored.to_string();
 }
 
 /// Our own members of a response about a backup or a restore. With them a client can show the

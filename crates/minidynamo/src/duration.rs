@@ -1,4 +1,4 @@
-//! Parses and formats durations: `500ms`, `10s`, `2m`.
+//! Parses and formats durations: `500ms`, `10s`, `2m`, `30d`.
 
 use std::time::Duration;
 
@@ -10,6 +10,8 @@ pub fn parse(text: &str) -> Result<Duration, String> {
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let unit = match &text[digits.len()..] {
         "" => 1000.0,
+        // Not among the units, because output has hours.
+        "d" => 86_400_000.0,
         name => UNITS
             .iter()
             .find(|(unit, _)| *unit == name)
@@ -110,7 +112,7 @@ mod tests {
             "s",
             "-1s",
             "1e9s",
-            "1d",
+            "1w",
             "inf",
             "NaN",
             "1 s",

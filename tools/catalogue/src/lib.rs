@@ -1834,10 +1834,46 @@ catalogue! {
         needs: "routers with different settings",
         caught_by: Test("router"),
     }
+    FilesStoredOutOfOrder "files-stored-out-of-order" {
+        mistake: "A round stores its files in another order than it has read them.",
+        violates: "every offered time and backup can be restored",
+        needs: "a round with several files",
+        caught_by: Test("router"),
+    }
+    CopySkipsOverflow "copy-skips-overflow" {
+        mistake: "A copy goes on with the next range of hashes although one has more items.",
+        violates: "every offered time and backup can be restored",
+        needs: "partitions of different sizes",
+        caught_by: Test("router"),
+    }
     GcByFileNumber "gc-by-file-number" {
         mistake: "Garbage collection deletes the change files whose numbers precede the kept copy.",
         violates: "every offered time and backup can be restored",
         needs: "two routers that advance differently",
+        caught_by: Test("backup"),
+    }
+    GcTakesUnreadableFile "gc-takes-unreadable-file" {
+        mistake: "Garbage collection deletes an old change file that it can't read.",
+        violates: "every offered time and backup can be restored",
+        needs: "a read that fails",
+        caught_by: Test("backup"),
+    }
+    SubfoldersUnnoticed "subfolders-unnoticed" {
+        mistake: "A reader of a directory relies on the layout that it has seen earlier.",
+        violates: "every offered time and backup can be restored",
+        needs: "another router that begins to use subfolders",
+        caught_by: Test("backup"),
+    }
+    ExpiryWithoutReadBack "expiry-without-read-back" {
+        mistake: "A scheduled backup expires although no newer one is sound.",
+        violates: "every offered time and backup can be restored",
+        needs: "a newer backup that is incomplete or damaged",
+        caught_by: Test("backup"),
+    }
+    ExpiryByIndex "expiry-by-index" {
+        mistake: "A backup expires by the index of its table, not by its own file.",
+        violates: "every offered time and backup can be restored",
+        needs: "an index that is wrong",
         caught_by: Test("backup"),
     }
     GcTakesIdleFiles "gc-takes-idle-files" {

@@ -37,6 +37,7 @@ pub struct StoreFaults {
 pub struct SimulatedStore {
     files: Arc<MemoryStore>,
     time: TrueTime,
+    is_directory: bool,
     state: Mutex<State>,
 }
 
@@ -61,11 +62,12 @@ impl State {
 }
 
 impl SimulatedStore {
-    pub fn new(rng: Rng, time: TrueTime) -> Self {
+    pub fn new(mut rng: Rng, time: TrueTime) -> Self {
         let clock = time.clone();
         Self {
             files: Arc::new(MemoryStore::new(move || clock.wall_millis())),
             time,
+            is_directory: rng.chance(0.5),
             state: Mutex::new(State {
                 rng,
                 faults: StoreFaults::default(),
@@ -157,6 +159,10 @@ impl Store for SimulatedStore {
 
     async fn list(&self, folder: &str, after: &str) -> Result<Vec<Entry>, StoreError> {
         self.read(self.files.list(folder, after)).await
+    }
+
+    fn is_directory(&self) -> bool {
+        self.is_directory
     }
 
     async fn folders(&self, folder: &str) -> Result<Vec<String>, StoreError> {

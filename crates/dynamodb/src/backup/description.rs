@@ -25,6 +25,8 @@ pub struct Backup {
     pub recovery_days: Option<u32>,
     /// The number of its items, and their size in bytes.
     pub size: (u64, u64),
+    /// When a scheduled backup expires.
+    pub expiry_millis: Option<u64>,
     /// How far it is.
     pub status: Status,
 }
@@ -62,8 +64,9 @@ impl Backup {
         response.to_string()
     }
 
-    /// The response to `ListBackups`.
-    pub fn list(backups: &[Self], has_more: bool, region: Region<'_>) -> String {
+    /// The response to `ListBackups`. If more may follow, `last` is the last archive that was
+    /// examined. The caller may have no right to the name of its table.
+    pub fn list(backups: &[Self], last: Option<ArchiveId>, region: Region<'_>) -> String {
         let summary = |backup: &Self| {
             let (mut summary, table) = (backup.details(region), backup.source(region));
             for member in ["TableArn", "TableId", "TableName"] {
@@ -73,8 +76,9 @@ impl Backup {
         };
         let mut response =
             json!({"BackupSummaries": backups.iter().map(summary).collect::<Value>()});
-        if let Some(last) = backups.last().filter(|_| has_more) {
-            response["LastEvaluatedBackupArn"] = arn(&last.table.name, last.id, region).into();
+        let listed = backups.last().map(|it| it.table.name.clone());
+        if let Some((table, last)) = listed.or_else(|| "any".parse().ok()).zip(last) {
+            response["LastEvaluatedBackupArn"] = arn(&table, last, region).into();
         }
         response.to_string()
     }
@@ -172,6 +176,9 @@ impl Backup {
             "BackupType": if self.name.is_some() { "USER" } else { "SYSTEM" },
             "ClusterId": self.id.cluster.to_string(),
         });
+        if let Some(millis) = self.expiry_millis {
+            details["BackupExpiryDateTime"] = seconds(millis);
+        }
         let status = match &self.status {
             Status::Creating(copied) => {
                 details["CopiedItemCount"] = (*copied).into();

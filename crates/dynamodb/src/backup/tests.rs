@@ -98,6 +98,12 @@ fn a_list_takes_user_backups_from_its_lower_bound_to_before_its_upper_one() {
 }
 
 #[test]
+fn only_its_whole_second_stands_for_the_earliest_time() {
+    let meant = [4000, 4999, 5000, 5001, 5300].map(|it| meant_millis(it, 5250));
+    assert_eq!(meant, [4000, 4999, 5250, 5001, 5300]);
+}
+
+#[test]
 fn a_restore_keeps_keys_indexes_and_billing_and_reports_what_it_drops() {
     let response = restored(json!({})).unwrap();
     let table = &response["TableDescription"];
@@ -189,6 +195,7 @@ fn a_backup_describes_its_table_as_it_was() {
         table: people(),
         recovery_days: None,
         size: (7, 70),
+        expiry_millis: None,
         status: Status::Available,
     };
     let response: Value = serde_json::from_str(&backup.describe(Region::default())).unwrap();

@@ -137,7 +137,7 @@ pub(crate) fn description(
     }
     merge(
         &mut description,
-        &json!({ indexes::STORED: null, tags::OF_STREAMS: null }),
+        &json!({ indexes::STORED: null, tags::OF_STREAMS: null, crate::backup::DECLINED: null }),
     );
     merge(&mut description, &stream::of_table(table, region));
     encryption::describe(&mut description, &stored, region);

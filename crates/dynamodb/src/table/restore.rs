@@ -177,7 +177,7 @@ impl<'a> Restore<'a> {
         );
         merge(
             &mut described,
-            &json!({ SUMMARY: summary, replicas::STORED: null }),
+            &json!({ SUMMARY: summary, replicas::STORED: null, crate::backup::DECLINED: null }),
         );
         // A backup of `local` may be restored in a cluster, which must not claim to encrypt.
         if let Some(encrypted) = described.get_mut(encryption::DESCRIPTION) {

@@ -16,15 +16,15 @@ const PAGE = 50;
 
 /**
  * The backups on demand, the newest first.
- * @param {string} [table] By default, those of all tables.
+ * @param {{TableName?: string, Newest?: number, NewestPerTable?: number}} wanted
  */
-export async function listBackups(table) {
+export async function listBackups(wanted) {
   /** @type {Backup[]} */
   const backups = [];
   let after;
   do {
     /** @type {{BackupSummaries: Backup[], LastEvaluatedBackupArn?: string}} */
-    const page = await dynamodb("ListBackups", { TableName: table, ExclusiveStartBackupArn: after });
+    const page = await dynamodb("ListBackups", { ...wanted, ExclusiveStartBackupArn: after });
     backups.push(...page.BackupSummaries);
     after = page.LastEvaluatedBackupArn;
   } while (after);
@@ -95,7 +95,8 @@ export function backupList(page, table) {
   const columns = ["Name", "Table", "State", "Created", { number: "Size" }, ...(may("admin") ? [{ number: "Actions" }] : [])];
   let most = PAGE;
   const refresh = page.poll(errors, async () => {
-    const backups = await listBackups(table);
+    // The router also counts the backups whose deletion is under way.
+    const backups = await listBackups({ TableName: table, Newest: most + 10 });
     const showMore = () => {
       most += PAGE;
       refresh();

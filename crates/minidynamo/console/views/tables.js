@@ -13,11 +13,15 @@ import { createTable } from "../tables/forms.js";
 const PAGE = 25;
 const COLUMNS = ["Name", "State", { number: "Items" }, { number: "Size" }, { number: "Shards" }, "Indexes", "Newest backup"];
 
-/** @returns {Promise<Map<string, number> | null>} The time of the newest backup by table id, if the store answers. */
+/** @returns {Promise<Map<string, number> | null>} The time of the newest backup by table id, or 0 if the last ones are not complete. */
 async function newestBackups() {
   try {
-    const available = (await listBackups()).filter((backup) => backup.BackupStatus === "AVAILABLE");
-    return new Map(available.reverse().map((backup) => [backup.TableId, backup.BackupCreationDateTime]));
+    /** @type {Map<string, number>} */
+    const times = new Map();
+    for (const { TableId, BackupStatus, BackupCreationDateTime } of await listBackups({ NewestPerTable: 3 })) {
+      if (!times.get(TableId)) times.set(TableId, BackupStatus === "AVAILABLE" ? BackupCreationDateTime : 0);
+    }
+    return times;
   } catch {
     return null;
   }
@@ -52,7 +56,7 @@ export function tablesView(page) {
       table ? bytes(table.TableSizeBytes) : "",
       number(shards),
       table ? allIndexesOf(table).map((index) => index.IndexName).join(", ") || "–" : "",
-      backup ? age(backup) : table && h("span", { class: "hint" }, backups ? "none on demand" : backups === null ? "not known" : "…"),
+      backup ? age(backup) : table && h("span", { class: "hint" }, backup === 0 ? "not complete" : backups ? "none on demand" : backups === null ? "not known" : "…"),
     ];
   }
 

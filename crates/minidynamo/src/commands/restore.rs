@@ -6,6 +6,7 @@
 mod choice;
 mod load;
 mod settings;
+mod sources;
 
 use client::Reason;
 use model::TableName;
@@ -70,7 +71,7 @@ pub struct Args {
 /// Returns when all tables serve, with their indexes. Prints a line for each.
 pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     let tables = distinct(&args.tables);
-    let backups = sources(args, &tables, context).await?;
+    let backups = sources::find(args, &tables, context).await?;
     let choice = match (&args.backup, args.all) {
         (None, false) => choice::of_tables(&backups, &tables, args.at),
         (None, true) => choice::of_cluster(&backups, args.at),
@@ -122,29 +123,6 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::new(failures.join("; ")))
-}
-
-/// The backups and histories to choose from. A backup's name or ARN may be of any cluster. A table's
-/// name means this cluster.
-async fn sources(
-    args: &Args,
-    tables: &[String],
-    context: &Context,
-) -> Result<Vec<Backup>, Failure> {
-    let mut backups = catalog::stored(context, None).await?;
-    let own = context.client.backup_cluster().await?;
-    if args.all || args.from_cluster.is_some() {
-        let cluster = args.from_cluster.as_deref();
-        choice::check_cluster(&backups, cluster, &own, args.all).map_err(Failure::usage)?;
-    } else if args.backup.is_some() {
-        return Ok(backups);
-    }
-    let cluster = args.from_cluster.as_ref().unwrap_or(&own);
-    backups.retain(|it| it.cluster == *cluster);
-    if *cluster == own && args.backup.is_none() {
-        backups.extend(catalog::written(context, &own, tables).await?);
-    }
-    Ok(backups)
 }
 
 impl Args {

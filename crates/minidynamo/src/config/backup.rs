@@ -2,11 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
-use ::backup::Store;
+use ::backup::{MAX_RECOVERY_DAYS, Store};
+use router::BackupPolicy;
 use serde::{Deserialize, Serialize};
 
+use crate::duration;
 use crate::failure::Failure;
+
+/// The range of `every` and `keep`. Clients can't show dates in the far future.
+const PERIODS: std::ops::RangeInclusive<Duration> =
+    Duration::from_secs(1)..=Duration::from_hours(24 * 36_500);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
 #[group(id = "backup_settings")]
@@ -23,6 +30,23 @@ pub struct Settings {
     )]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub store: Option<String>,
+    /// Turn point-in-time recovery on for every table, with this period: 1 to 35 [default: off]
+    #[arg(long = "backup-recovery-days", value_name = "DAYS")]
+    #[arg(env = "MINIDYNAMO_BACKUP_RECOVERY_DAYS", hide_env = true)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recovery_days: Option<u32>,
+    /// Back up all tables this often, for example 24h [default: never]
+    #[arg(id = "backup_every", long = "backup-every", value_name = "DURATION")]
+    #[arg(env = "MINIDYNAMO_BACKUP_EVERY", hide_env = true)]
+    #[arg(value_parser = duration::parse_positive)]
+    #[serde(with = "duration::text", skip_serializing_if = "Option::is_none")]
+    pub every: Option<Duration>,
+    /// Delete these backups after this time, for example 30d [default: never]
+    #[arg(id = "backup_keep", long = "backup-keep", value_name = "DURATION")]
+    #[arg(env = "MINIDYNAMO_BACKUP_KEEP", hide_env = true)]
+    #[arg(value_parser = duration::parse_positive)]
+    #[serde(with = "duration::text", skip_serializing_if = "Option::is_none")]
+    pub keep: Option<Duration>,
     /// Buckets that clients may export to and import from, with commas: NAME of an S3 bucket,
     /// NAME=file:///DIR or NAME=s3://BUCKET/PREFIX [default: none]
     #[arg(
@@ -40,11 +64,44 @@ pub struct Settings {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Stores {
     pub(crate) backups: Option<Arc<dyn Store>>,
+    policy: BackupPolicy,
     pub(crate) export_buckets: BTreeMap<String, Arc<dyn Store>>,
     pub(crate) export_bucket_urls: BTreeMap<String, String>,
 }
 
 impl Settings {
+    fn policy(&self) -> Result<BackupPolicy, String> {
+        if self
+            .recovery_days
+            .is_some_and(|it| !(1..=MAX_RECOVERY_DAYS).contains(&it))
+        {
+            return Err(format!(
+                "--backup-recovery-days must be from 1 to {MAX_RECOVERY_DAYS}"
+            ));
+        }
+        let millis = |flag: &str, value: Option<Duration>| match value {
+            Some(value) if !PERIODS.contains(&value) => {
+                Err(format!("{flag} must be from 1s to 36500d"))
+            }
+            _ => Ok(value.map(|it| it.as_millis() as u64)),
+        };
+        match (self.every, self.keep) {
+            (None, Some(_)) => {
+                Err("--backup-keep needs --backup-every: only scheduled backups expire".to_owned())
+            }
+            (Some(every), Some(keep)) if keep < every => Err(format!(
+                "--backup-keep is {}, below --backup-every: give at least {}",
+                duration::format(keep),
+                duration::format(every)
+            )),
+            _ => Ok(BackupPolicy {
+                recovery_days: self.recovery_days,
+                every_millis: millis("--backup-every", self.every)?,
+                keep_millis: millis("--backup-keep", self.keep)?,
+            }),
+        }
+    }
+
     /// Checks the settings. It makes no request, so the stores may be away.
     pub(crate) fn open(&self) -> Result<Stores, Failure> {
         let backups = self.store.as_deref().map(objects::open).transpose();
@@ -65,6 +122,7 @@ impl Settings {
         }
         Ok(Stores {
             backups,
+            policy: self.policy().map_err(Failure::usage)?,
             export_buckets,
             export_bucket_urls,
         })
@@ -89,10 +147,19 @@ fn open_bucket(entry: &str) -> Result<(&str, Arc<dyn Store>), String> {
 }
 
 impl Stores {
-    pub(crate) fn give_to(self, options: &mut router::Options) {
+    pub(crate) fn give_to(self, options: &mut router::Options) -> Result<(), Failure> {
+        if self.backups.is_none() && self.policy != BackupPolicy::default() {
+            return Err(Failure::usage(
+                "--backup-every and --backup-recovery-days need a backup store: add --backup-store",
+            ));
+        }
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        options.timing.backups.files_at_once = (cores / 2).clamp(2, 8);
+        options.backup_policy = self.policy;
         options.backup_store = self.backups;
         options.export_buckets = self.export_buckets;
         options.export_bucket_urls = self.export_bucket_urls;
+        Ok(())
     }
 }
 
@@ -102,10 +169,29 @@ mod tests {
 
     fn open(buckets: &str) -> Result<Stores, Failure> {
         let settings = Settings {
-            store: None,
             export_buckets: Some(buckets.split(',').map(str::to_owned).collect()),
+            ..Settings::default()
         };
         settings.open()
+    }
+
+    #[test]
+    fn a_schedule_that_makes_no_sense_is_refused() {
+        let policy = |text| toml::from_str::<Settings>(text).unwrap().policy();
+        assert_eq!(
+            policy("every = '24h'\nkeep = '1d'").unwrap().keep_millis,
+            Some(86_400_000)
+        );
+        for (text, said) in [
+            ("recovery_days = 0", "1 to 35"),
+            ("recovery_days = 36", "1 to 35"),
+            ("keep = '7d'", "needs --backup-every"),
+            ("every = '2h'\nkeep = '30'", "is 30s, below"),
+            ("every = '1ms'", "from 1s"),
+            ("every = '1h'\nkeep = '999999999999d'", "to 36500d"),
+        ] {
+            assert!(policy(text).unwrap_err().contains(said), "{text}");
+        }
     }
 
     #[test]

@@ -192,6 +192,9 @@ mod tests {
             backup: backup::Settings {
                 store: Some(String::new()),
                 export_buckets: Some(Vec::new()),
+                recovery_days: Some(1),
+                every: Some(std::time::Duration::ZERO),
+                keep: Some(std::time::Duration::ZERO),
             },
             zookeeper: zookeeper::Settings {
                 auth_file: Some("x".into()),

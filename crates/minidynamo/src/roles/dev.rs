@@ -361,7 +361,7 @@ impl Dev {
             if let Some(dynamodb) = &mut dynamodb {
                 dynamodb.listen.set_port(0);
             }
-            stores.clone().give_to(&mut options);
+            stores.clone().give_to(&mut options)?;
             options.functions.clone_from(&plan.functions);
             plan.security.give_to(&mut options);
             options.local_nodes = local_nodes.clone();

@@ -341,6 +341,19 @@ fn add_scheduler(text: &mut Exposition, counts: &environment::Counts) {
 fn add_backups(text: &mut Exposition, tables: &[router::TableBackups]) {
     const LAG: &str = "minidynamo_backup_lag_seconds";
     const HELP: &str = "The age of the newest moment to which a table can be restored. Each router reports the same. Labels: `table`.";
+    const LACK: &str = "minidynamo_backup_unprotected";
+    const LACK_HELP: &str = "1 for a table that lacks the backups of `--backup-every` or `--backup-recovery-days`. Labels: `table`.";
+    text.declare(LACK, "gauge", LACK_HELP);
+    for backups in tables {
+        let labels = [("table", backups.table.as_str())];
+        text.add(
+            LACK,
+            "gauge",
+            LACK_HELP,
+            &labels,
+            u64::from(backups.is_unprotected),
+        );
+    }
     text.declare(LAG, "gauge", HELP);
     for backups in tables {
         if let Some(millis) = backups.lag_millis {

@@ -78,7 +78,7 @@ pub(super) fn options(
     options.level = config::compatibility::level()?;
     options.dynamodb = dynamodb.options_for(listen, security.certificates().is_some())?;
     options.fresh_index_reads = dynamodb.fresh_index_reads.unwrap_or(false);
-    backup.open()?.give_to(&mut options);
+    backup.open()?.give_to(&mut options)?;
     security.give_to(&mut options);
     if let Some(size) = settings.request_memory {
         options.request_memory = checked_memory(size)?;

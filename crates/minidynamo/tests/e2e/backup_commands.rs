@@ -230,3 +230,61 @@ async fn a_cluster_that_was_rolled_back_begins_its_own_history_and_leaves_the_ot
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scheduled_backups_come_and_go_and_a_manual_one_stays() {
+    let directory = Directory::of_this_test();
+    let flags =
+        "local -port 0 -inMemory --backup-recovery-days 2 --backup-every 1s --backup-keep 1s";
+    let mut local = Process::new(&directory, "local", flags.split(' '));
+    local.start().await;
+    let cli = Cli::new(local.address());
+    ok(&cli, "create-table one").await;
+    ok(&cli, "put one key value").await;
+    ok(&cli, "backup create one --name mine").await;
+    // Waits for a history, and for complete backups after the manual one that lack this name.
+    let without = async |gone: &str| {
+        eventually("another backup", Duration::from_secs(60), || async {
+            let listed = lines(&cli, "backup list").await.remove(0);
+            let all = listed["backups"].as_array().unwrap();
+            let later = all.iter().skip_while(|it| it["name"] != "mine").skip(1);
+            let name = later
+                .filter(|it| it["status"] == "available")
+                .find_map(|it| it["name"].as_str());
+            let name = name.filter(|it| *it != gone && all.iter().any(|it| it["status"] == "on"));
+            name.map(str::to_owned).ok_or(listed.to_string())
+        })
+        .await
+    };
+    let first = without("").await;
+    assert!(without(&first).await.starts_with("scheduled-"));
+    ok(&cli, "restore --backup mine --to two").await;
+    assert_eq!(ok(&cli, "get two key --consistent").await, "value");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_long_history_in_a_directory_goes_on_in_subfolders() {
+    let directory = Directory::of_this_test();
+    let folder = directory.path().join("store");
+    fs::create_dir(&folder).unwrap();
+    let store = format!("file://{}", folder.display());
+    let (_local, cli) = start(&directory, "local", &store).await;
+    ok(&cli, "create-table one").await;
+    ok(&cli, "backup enable one").await;
+    let files = objects::open(&store).unwrap();
+    let last_in = async |part| {
+        let paths = files.list("", "").await.unwrap().into_iter();
+        paths
+            .map(|it| it.path)
+            .rfind(|it| it.contains::<&str>(part))
+    };
+    let last = last_in("/changes/").await.unwrap();
+    let (changes, name) = last.rsplit_once('/').unwrap();
+    let later = format!("{changes}/00000000001000{}", &name[14..]);
+    fs::hard_link(folder.join(&last), folder.join(later)).unwrap();
+    ok(&cli, "put one key value").await;
+    ok(&cli, "restore one --to two").await;
+    assert_eq!(ok(&cli, "get two key --consistent").await, "value");
+    assert!(last_in("/later-changes/00000000/001/").await.is_some());
+    ok(&cli, &format!("backup verify --backup-store {store}")).await;
+}

@@ -11,6 +11,7 @@
 //! | [`share`] | says what this router offers, and which work it owns |
 //! | [`reporter`] | repeats a step, and notes why it waits |
 //! | [`report`] | brings these notes to all routers, for `status` |
+//! | [`protection`] | tells which tables lack the backups that all should have |
 //! | [`trigger_health`] | tells each trigger's lag and last error |
 //! | [`shards`] | sends to the present shards of a table |
 //! | [`changes`] | reads and settles their change logs |
@@ -20,6 +21,7 @@
 pub(crate) mod backoff;
 pub(crate) mod changes;
 pub(crate) mod loader;
+pub(crate) mod protection;
 pub(crate) mod reader;
 pub(crate) mod report;
 pub(crate) mod reporter;

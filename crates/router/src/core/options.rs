@@ -9,6 +9,7 @@ use environment::Environment;
 use crate::core::access::Access;
 use crate::core::access::sources::Sources;
 use crate::core::activity::slow::SlowLog;
+use crate::core::background::protection::BackupPolicy;
 use crate::core::functions::Functions;
 use crate::core::own_writes;
 
@@ -102,6 +103,8 @@ pub struct Options {
     pub backup_store: Option<Arc<dyn backup::Store>>,
     /// The URL of that store. Until the first backup, routers compare their stores by it.
     pub backup_store_url: Option<String>,
+    /// The backups that every table gets.
+    pub backup_policy: BackupPolicy,
     /// The buckets that exports may write and imports may read, by the names that clients use. All
     /// routers of a cluster need the same.
     pub export_buckets: BTreeMap<String, Arc<dyn backup::Store>>,
@@ -137,6 +140,7 @@ impl Options {
             split_bytes: DEFAULT_SPLIT_BYTES,
             backup_store: None,
             backup_store_url: None,
+            backup_policy: BackupPolicy::default(),
             export_buckets: BTreeMap::new(),
             export_bucket_urls: BTreeMap::new(),
             functions: None,
@@ -269,6 +273,10 @@ pub struct BackupTiming {
     pub day: Duration,
     /// A file is full when its items have this many bytes.
     pub file_bytes: usize,
+    /// How many files a round or a copy encodes at a time.
+    pub files_at_once: usize,
+    /// How many names are listed at a time. A history in a directory gets subfolders beyond them.
+    pub page_names: usize,
 }
 
 impl Default for BackupTiming {
@@ -284,6 +292,8 @@ impl Default for BackupTiming {
             job_patience: Duration::from_mins(5),
             day: Duration::from_hours(24),
             file_bytes: 4 << 20,
+            files_at_once: 2,
+            page_names: backup::LISTED_AT_ONCE,
         }
     }
 }

@@ -8,19 +8,22 @@
 //! |---|---|---|
 //! | [`on_demand`] | begins and deletes backups | the router that gets the call |
 //! | [`continuous`] | turns point-in-time restore on and off | the same |
-//! | [`catalog`] | finds and lists what the store holds | the same |
+//! | [`catalog`], [`search`] | describe and list what the store holds | the same |
 //! | [`restore`] | chooses a copy and a time, and creates the table | the same |
 //! | [`deletion`] | keeps `DeleteTable` from losing what a backup should hold | the same, then the table's router |
 //! | [`round`] | moves the shards' new changes to the store | any router |
 //! | [`fork`] | notices the files of a copy of the cluster, and leaves their folder | any router |
 //! | [`archiver`] | runs the rounds and the [copies](copy) of one archive | the [table's router](crate::core::background::roster) |
 //! | [`load`] | fills a restored table | the table's router |
+//! | [`clean_up`] | removes old files and expired backups | the table's router |
+//! | [`schedule`] | gives every table its backups | one router |
 //! | [`mark`], [`marked_store`] | recognise the cluster's backup store, and refuse any other | both |
 //! | [`store_check`] | reports a router that can't use that store | every router |
 //! | [`record`], [`close`] | change a table's archives, and close its shards | both |
 
 pub(crate) mod archiver;
 pub(crate) mod catalog;
+pub(crate) mod clean_up;
 mod close;
 pub(crate) mod continuous;
 mod copy;
@@ -33,6 +36,8 @@ pub(crate) mod on_demand;
 mod record;
 pub(crate) mod restore;
 mod round;
+pub(crate) mod schedule;
+pub(crate) mod search;
 pub(crate) mod store_check;
 
 use std::sync::Arc;
@@ -89,8 +94,9 @@ pub(crate) fn repository(admin: &Admin) -> Result<Repository, Error> {
     let options = &admin.options;
     let store = options.backup_store.clone().ok_or(Error::NoStore)?;
     let store = Arc::new(MarkedStore::new(admin.clone(), store));
-    let timeout = options.timing.backups.store_timeout;
-    Ok(Repository::new(store, options.environment.offload, timeout))
+    let timing = &options.timing.backups;
+    let repository = Repository::new(store, options.environment.offload, timing.store_timeout);
+    Ok(repository.with_page(timing.page_names))
 }
 
 /// The cluster's id in the backup store. It differs from its own after a [`fork`].

@@ -12,6 +12,7 @@ use coordination::tree::Node;
 use crate::core::admin::Admin;
 use crate::core::background::{report, share};
 use crate::core::session::Session;
+use crate::work::backups::{clean_up, schedule};
 
 /// Runs until the session has expired. Dropping it ends all tasks.
 pub(crate) async fn run(admin: &Admin, session: &Session) {
@@ -41,7 +42,8 @@ pub(crate) async fn run(admin: &Admin, session: &Session) {
             Ok(_) = state.wait_for(|it| !is_connected(it)) => {}
             () = follow => return,
             () = Box::pin(backups::run(admin)) => {}
-            () = Box::pin(backups::collect(admin)) => {}
+            () = Box::pin(clean_up::run(admin)) => {}
+            () = Box::pin(schedule::run(admin)) => {}
             () = Box::pin(jobs::run(admin, store, &mut jobs)) => {}
             () = Box::pin(report::submit(admin, session)) => {}
         }

@@ -136,6 +136,7 @@ pub(super) fn timing(scenario: &Scenario) -> router::Timing {
             store_timeout: Duration::from_secs(2),
             day: pauses(40),
             file_bytes: 600,
+            page_names: 24,
             ..timing.backups
         };
     }

@@ -125,12 +125,70 @@ pub(crate) fn millis(seconds: &Value) -> Option<u64> {
     Some((seconds.as_f64()? * 1000.0).round() as u64)
 }
 
-/// All that the store has of any cluster, oldest first, except what this cluster's tables write.
-pub(crate) async fn stored(context: &Context, table: Option<&str>) -> Result<Vec<Backup>, Failure> {
-    let mut request = json!({ "BackupType": "ALL" });
-    if let Some(table) = table {
-        request["TableName"] = table.into();
+/// What the store has of these tables or else of all, except what this cluster's tables write. It is
+/// of any cluster, and oldest first for each table. `request` has members of `ListBackups`. Routers
+/// of release 0.4.0 ignore our own ones, so the result can have more.
+pub(crate) async fn stored(
+    context: &Context,
+    tables: &[String],
+    mut request: Value,
+) -> Result<Vec<Backup>, Failure> {
+    if tables.is_empty() {
+        return all_pages(context, request).await;
     }
+    let mut backups = Vec::new();
+    for table in tables {
+        request["TableName"] = table.as_str().into();
+        backups.extend(all_pages(context, request.clone()).await?);
+    }
+    Ok(backups)
+}
+
+/// The histories, and so many of each table's newest backups.
+pub(crate) async fn newest(
+    context: &Context,
+    tables: &[String],
+    count: u32,
+) -> Result<Vec<Backup>, Failure> {
+    let mut backups = stored(context, tables, json!({ "NewestPerTable": count })).await?;
+    backups.extend(stored(context, tables, json!({ "BackupType": "SYSTEM" })).await?);
+    Ok(backups)
+}
+
+/// At least the backups that [`named`] takes.
+pub(crate) async fn with_name(
+    context: &Context,
+    name: &str,
+    tables: &[String],
+) -> Result<Vec<Backup>, Failure> {
+    let in_arn = name
+        .split_once(":table/")
+        .and_then(|it| it.1.split_once("/backup/"));
+    let (table, request) = match (in_arn, name.split_once('$')) {
+        (Some((table, end)), _) => {
+            let number = end.split_once('-').and_then(|it| it.0.parse::<u64>().ok());
+            let before = number.unwrap_or_default().saturating_sub(1);
+            // A list needs no other right than the search for a name does.
+            let start = format!(
+                "arn:aws:dynamodb:local:000000000000:table/any/backup/{before:014}-ffffffff"
+            );
+            (
+                table,
+                json!({ "BackupType": "ALL", "ExclusiveStartBackupArn": start, "Limit": 4 }),
+            )
+        }
+        (None, Some((table, _))) => (table, json!({ "BackupType": "SYSTEM" })),
+        (None, None) => return stored(context, tables, json!({ "BackupName": name })).await,
+    };
+    match table.parse::<model::TableName>() {
+        Ok(table) => stored(context, &[table.into()], request).await,
+        Err(_) => Ok(Vec::new()),
+    }
+}
+
+/// A `Limit` in the request ends the list too.
+async fn all_pages(context: &Context, mut request: Value) -> Result<Vec<Backup>, Failure> {
+    let enough = request["Limit"].as_u64().unwrap_or(u64::MAX);
     let mut backups = Vec::new();
     loop {
         let mut page = call(context, "ListBackups", &request).await?;
@@ -138,6 +196,7 @@ pub(crate) async fn stored(context: &Context, table: Option<&str>) -> Result<Vec
         backups.extend(summaries.map(Backup::of));
         match page["LastEvaluatedBackupArn"].take() {
             Value::Null => return Ok(backups),
+            _ if backups.len() as u64 >= enough => return Ok(backups),
             last => request["ExclusiveStartBackupArn"] = last,
         }
     }

@@ -19,7 +19,7 @@ pub(super) struct Args {
 
 /// Also cancels a backup that is being created, or removes a history that has ended.
 pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
-    let backups = catalog::stored(context, None).await?;
+    let backups = catalog::with_name(context, &args.backup, &[]).await?;
     let backups = catalog::named(&backups, &args.backup, &[])?;
     let tables: Vec<_> = backups.iter().map(|it| it.table.as_str()).collect();
     let question = format!("Delete backup {} of {}?", args.backup, tables.join(", "));

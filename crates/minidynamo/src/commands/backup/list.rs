@@ -1,4 +1,6 @@
-//! `backup list [--table NAME]`
+//! `backup list [--table NAME] [--newest N]`
+
+use serde_json::json;
 
 use super::catalog::{self, Status};
 use super::delays::Delays;
@@ -11,11 +13,17 @@ pub(super) struct Args {
     /// Only those of the table with this name
     #[arg(long, value_name = "NAME")]
     table: Option<String>,
+    /// Only so many of each table's newest backups, and the histories
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    newest: Option<u32>,
 }
 
 /// Prints what the store has of all clusters.
 pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
-    let mut backups = catalog::stored(context, args.table.as_deref()).await?;
+    let mut backups = match (args.table.as_slice(), args.newest) {
+        (tables, Some(count)) => catalog::newest(context, tables, count).await?,
+        (tables, None) => catalog::stored(context, tables, json!({ "BackupType": "ALL" })).await?,
+    };
     let mut tables = pages::table_names(&context.client).await?;
     tables.retain(|name| args.table.as_ref().is_none_or(|wanted| wanted == name));
     let cluster = context.client.backup_cluster().await?;

@@ -1,5 +1,6 @@
 //! `backup verify --backup-store URL [BACKUP | --table NAME]`
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ::backup::{Error, Folder, Info, Repository, Store};
@@ -82,12 +83,21 @@ async fn select(
     repository: &Repository,
     store: &dyn Store,
 ) -> Result<Vec<(Folder, Option<Info>)>, Error> {
-    let mut archives = Vec::new();
+    let (mut archives, mut indexes) = (Vec::new(), BTreeMap::new());
+    for table in repository.tables().await? {
+        indexes.insert(table, repository.indexed(table).await?);
+    }
     for id in repository.archives(|_, _| true).await? {
+        let index = indexes.get(&(id.cluster, id.table));
+        let name = index.and_then(|it| it.get(&id.number)?.name.as_deref());
+        let table = args.table.as_deref().unwrap_or_default();
+        if !args.may_mean(id, name.map(|name| (table, Some(name)))) {
+            continue;
+        }
         let folder = repository.folder(id);
         let info = match folder.info().await {
             // A deleted backup may leave empty directories.
-            Ok(None) if store.list(&id.to_string(), "").await?.is_empty() => continue,
+            Ok(None) if store.list_page(&id.to_string(), "", 1).await?.is_empty() => continue,
             Err(error) if error.is_damage() => None,
             info => info?,
         };
@@ -124,7 +134,7 @@ async fn check(folder: &Folder, info: Option<Info>) -> Result<Report, Error> {
     // In an archive that has not ended, a copy that gets no more files has lost its manifest.
     if has_no_copy && !copies.incomplete.is_empty() && matches!(folder.end().await, Ok(None)) {
         let since = moment::now().saturating_sub(::backup::IDLE_MILLIS);
-        has_no_copy = folder.is_written_since(None, since).await?;
+        has_no_copy = folder.is_written_since(since).await?;
     }
     let bar = wait::bar("files");
     let verified = ::backup::verify(folder, |verified| {

@@ -1,8 +1,9 @@
 //! What all background work in one router shares.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::RoundId;
+use model::{RoundId, TableId, TableName};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
@@ -19,6 +20,8 @@ pub(crate) struct Shared {
     pub(crate) call_lists: Listings,
     /// For the files of imports that have no turn yet.
     pub(crate) import_lists: Listings,
+    /// The names of the tables in the backup store that this cluster does not have.
+    pub(crate) stored_names: Mutex<BTreeMap<TableId, TableName>>,
     pub(crate) round_ids: RoundIds,
     pub(crate) mark: KnownMark,
     pub(crate) share: Share,
@@ -35,6 +38,7 @@ impl Default for Shared {
             archive_lists: Listings(Semaphore::new(8)),
             call_lists: Listings(Semaphore::new(8)),
             import_lists: Listings(Semaphore::new(2)),
+            stored_names: Mutex::default(),
             round_ids: RoundIds::new(),
             mark: KnownMark::default(),
             share: Share::default(),

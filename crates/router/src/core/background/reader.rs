@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use environment::join_all;
+use futures::TryFutureExt as _;
 use model::{
     Consistency, HashRange, Key, KeyHash, Operation, Read, Response, Scan, Select, TableId, limits,
 };
@@ -14,6 +16,10 @@ use crate::core::data_nodes::unexpected_response;
 
 /// What an item needs in memory besides its own bytes.
 const ITEM_BYTES: usize = 64;
+/// A range should fill a piece by this share, so that few ranges overflow.
+const FILL: f64 = 0.7;
+/// Fewer partitions don't tell how many bytes the next hashes have.
+const LEAST_PARTITIONS: usize = 4;
 
 /// Reads a table's items in pieces.
 #[derive(Clone)]
@@ -21,6 +27,8 @@ pub(crate) struct Reader {
     /// The next page begins at this hash, or after this key. `None` at the end of the table.
     next: Option<(u64, Option<Key>)>,
     items: u64,
+    /// About so many hashes fit into a piece, if that is known.
+    span: Option<u64>,
 }
 
 /// The items for one file.
@@ -29,14 +37,29 @@ pub(crate) struct Piece {
     /// The number of the items up to its end.
     pub(crate) number: u64,
     pub(crate) bytes: u64,
-    _permit: Option<OwnedSemaphorePermit>,
+    memory: usize,
+    partitions: usize,
+    _permit: Permit,
+}
+
+/// The pieces that were read together share one.
+type Permit = Option<Arc<OwnedSemaphorePermit>>;
+
+async fn permit(admin: &Admin) -> Permit {
+    let permit = Arc::clone(&admin.shared.copies).acquire_owned().await;
+    permit.ok().map(Arc::new)
 }
 
 impl Reader {
     pub(crate) fn new() -> Self {
+        Self::from_hash(0)
+    }
+
+    fn from_hash(hash: u64) -> Self {
         Self {
-            next: Some((0, None)),
+            next: Some((hash, None)),
             items: 0,
+            span: None,
         }
     }
 
@@ -44,16 +67,66 @@ impl Reader {
         self.next.is_none()
     }
 
-    pub(crate) async fn read(
+    fn hash(&self) -> u64 {
+        self.next.as_ref().map_or(u64::MAX, |it| it.0)
+    }
+
+    pub(crate) async fn read(self, admin: &Admin, table: TableId) -> Result<(Piece, Self), Error> {
+        self.read_to(u64::MAX, permit(admin).await, admin, table)
+            .await
+    }
+
+    /// Reads the next ranges of hashes at the same time, each for one piece. Pieces must be in order,
+    /// so those after a range that overflows are dropped.
+    pub(crate) async fn read_several(
         mut self,
         admin: &Admin,
         table: TableId,
+    ) -> Result<(Vec<Piece>, Self), Error> {
+        let (timing, permit) = (&admin.options.timing.backups, permit(admin).await);
+        let (first, span) = (self.hash(), self.span.unwrap_or(u64::MAX));
+        let (mut reads, mut next) = (Vec::new(), Some(self.clone()));
+        while let Some(reader) = next.filter(|_| reads.len() < timing.files_at_once) {
+            let last = reader.hash().saturating_add(span);
+            reads.push(
+                reader
+                    .read_to(last, permit.clone(), admin, table)
+                    .map_ok(move |it| (it, last)),
+            );
+            next = last.checked_add(1).map(Self::from_hash);
+        }
+        let (mut pieces, mut is_uneven) = (Vec::new(), false);
+        for read in join_all(reads).await {
+            let ((mut piece, rest), last) = read?;
+            self.items += piece.items.len() as u64;
+            (piece.number, self.next) = (self.items, rest.next);
+            pieces.push(piece);
+            if self.hash() <= last && !mutant!(CopySkipsOverflow) {
+                is_uneven = self.span.is_some();
+                break;
+            }
+        }
+        let memory: usize = pieces.iter().map(|it| it.memory).sum();
+        let span = self.hash().saturating_sub(first) as f64 * FILL * timing.file_bytes as f64
+            / memory as f64;
+        is_uneven |= pieces.iter().map(|it| it.partitions).sum::<usize>() < LEAST_PARTITIONS;
+        self.span = (!is_uneven).then_some(span as u64);
+        Ok((pieces, self))
+    }
+
+    /// Reads until the piece is full, or up to the hash `last`.
+    async fn read_to(
+        mut self,
+        last: u64,
+        permit: Permit,
+        admin: &Admin,
+        table: TableId,
     ) -> Result<(Piece, Self), Error> {
-        let permit = Arc::clone(&admin.shared.copies).acquire_owned().await.ok();
+        let (mut partitions, mut previous) = (0, None);
         let file_bytes = admin.options.timing.backups.file_bytes;
         let (mut items, mut bytes, mut memory) = (Vec::new(), 0, 0);
         while memory < file_bytes
-            && let Some((hash, after)) = self.next.take()
+            && let Some((hash, after)) = self.next.take_if(|it| it.0 <= last)
         {
             let slice = shards::slice(admin).await;
             let page_bytes = slice.bytes(file_bytes.min(limits::MAX_PAGE_BYTES));
@@ -61,11 +134,9 @@ impl Reader {
             let Some((_, shard)) = entry.value.shard_of(KeyHash(hash)) else {
                 return Err(unexpected_response("search for a shard").into());
             };
+            let last = last.min(shard.range.last);
             let scan = Box::new(Scan {
-                hashes: HashRange {
-                    first: hash,
-                    last: shard.range.last,
-                },
+                hashes: HashRange { first: hash, last },
                 partition: None,
                 backward: false,
                 after,
@@ -83,12 +154,14 @@ impl Reader {
             };
             self.next = match page.last_key {
                 Some(key) => Some((key.hash().0, Some(key))),
-                None => shard.range.last.checked_add(1).map(|hash| (hash, None)),
+                None => last.checked_add(1).map(|hash| (hash, None)),
             };
             bytes += u64::from(page.bytes);
             for (key, item) in page.items {
                 memory += ITEM_BYTES + key.bytes() + item.value.len();
                 items.push(item.value);
+                partitions += usize::from(previous.as_ref() != Some(&key.partition));
+                previous = Some(key.partition);
             }
         }
         self.items += items.len() as u64;
@@ -97,6 +170,8 @@ impl Reader {
                 items,
                 number: self.items,
                 bytes,
+                memory,
+                partitions,
                 _permit: permit,
             },
             self,

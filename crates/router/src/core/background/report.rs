@@ -16,14 +16,15 @@ use model::{Table, TableId, TableName};
 use tokio::time::sleep;
 use tracing::debug;
 
+use super::protection::{BackupPolicy, is_covered};
 use super::reporter::MAX_TROUBLES;
 use super::shards::has_shards;
 use super::share;
 use crate::core::admin::Admin;
 use crate::core::session::Session;
 
-/// The record has the times of this many tables, the newest first. The others count as late.
-const MAX_TABLES: usize = 20_000;
+/// The record has this many times, first the newest of histories. The other tables count as late.
+const MAX_TIMES: usize = 20_000;
 
 /// The state of a table's backups.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,6 +43,8 @@ pub struct TableBackups {
     pub running: usize,
     /// The table is being restored or imported.
     pub is_loading: bool,
+    /// It lacks backups that the cluster should make by itself. The trouble says which.
+    pub is_unprotected: bool,
     /// What an operator should know. Empty if all is well.
     pub trouble: String,
     /// The address of the router that has this work. Empty if none has.
@@ -57,9 +60,13 @@ pub(crate) fn notices(admin: &Admin) -> Vec<String> {
     notices
 }
 
-/// The tables that have an archive or are loading, by name.
+/// The tables that have an archive, are loading or are covered by the policy, by name.
 pub(crate) fn tables(admin: &Admin) -> Vec<TableBackups> {
     let (snapshot, now_millis) = (admin.directory.snapshot(), admin.now_millis());
+    let (policy, round) = (
+        share::policy(admin),
+        admin.options.timing.backups.round_every,
+    );
     let was_read = admin.reports.was_read.load(Ordering::Acquire);
     let record = admin.reports.published.lock();
     let describe = |table: &Table| {
@@ -69,6 +76,11 @@ pub(crate) fn tables(admin: &Admin) -> Vec<TableBackups> {
         let failure = backups.loading.as_ref().and_then(|it| it.failure.as_ref());
         let failure =
             failure.map(|failure| format!("it will never serve, so delete it: {failure}"));
+        let times = (restorable_millis, record.backed_up.get(&table.id).copied());
+        let lack = policy
+            .lack(table, times, now_millis, round)
+            .filter(|_| was_read);
+        let trouble = failure.or_else(|| record.troubles.get(&table.id).cloned());
         TableBackups {
             table: table.name.clone(),
             recovery_days: archive.and_then(|it| it.recovery_days),
@@ -79,31 +91,36 @@ pub(crate) fn tables(admin: &Admin) -> Vec<TableBackups> {
             running: backups.on_demand().count(),
             is_loading: backups.loading.is_some(),
             router: admin.shared.share.router_of(table).unwrap_or_default(),
-            trouble: failure
-                .or_else(|| record.troubles.get(&table.id).cloned())
-                .unwrap_or_default(),
+            is_unprotected: lack.is_some(),
+            trouble: lack
+                .into_iter()
+                .chain(trouble)
+                .collect::<Vec<_>>()
+                .join("; "),
         }
     };
     let mut tables: Vec<_> = snapshot
         .tables()
         .map(|it| &it.value)
-        .filter(|it| has_work(it))
+        .filter(|it| has_work(it, policy))
         .map(describe)
         .collect();
     tables.sort_unstable_by(|a, b| a.table.cmp(&b.table));
     tables
 }
 
-fn has_work(table: &Table) -> bool {
+fn has_work(table: &Table, policy: BackupPolicy) -> bool {
     has_shards(table) && !table.features.backups.is_empty()
+        || policy != BackupPolicy::default() && is_covered(table)
 }
 
 fn is_needed(admin: &Admin) -> bool {
+    let policy = share::policy(admin);
     admin
         .directory
         .snapshot()
         .tables()
-        .any(|it| has_work(&it.value))
+        .any(|it| has_work(&it.value, policy))
 }
 
 /// Reads the record. Returns false if that has failed.
@@ -185,6 +202,9 @@ pub(crate) async fn publish(admin: &Admin, store: &dyn Coordination) {
         for (table, millis) in &published.lock().restorable {
             record.restorable.entry(*table).or_insert(*millis);
         }
+        for (table, millis) in &published.lock().backed_up {
+            record.backed_up.entry(*table).or_insert(*millis);
+        }
         limit_times(admin, &mut record);
         if record == *published.lock() {
             continue;
@@ -210,6 +230,9 @@ fn own_report(admin: &Admin) -> BackupsRecord {
     let mut times = admin.reports.restorable.lock();
     times.retain(|table, _| has_history(admin, *table) && owns(table));
     report.restorable.clone_from(&times);
+    if share::owns(admin, &share::of_schedule()) {
+        report.backed_up.clone_from(&admin.reports.backed_up.lock());
+    }
     limit_times(admin, &mut report);
     report
 }
@@ -224,7 +247,12 @@ fn limit_times(admin: &Admin, record: &mut BackupsRecord) {
     let mut times = Vec::from_iter(std::mem::take(&mut record.restorable));
     times.retain(|(table, _)| has_history(admin, *table));
     times.sort_unstable_by_key(|(_, millis)| std::cmp::Reverse(*millis));
-    record.restorable = times.into_iter().take(MAX_TABLES).collect();
+    record.restorable = times.into_iter().take(MAX_TIMES).collect();
+    let is_scheduled = share::policy(admin).every_millis.is_some();
+    let snapshot = admin.directory.snapshot();
+    let times = std::mem::take(&mut record.backed_up).into_iter();
+    let times = times.filter(|(table, _)| is_scheduled && snapshot.by_id(*table).is_some());
+    record.backed_up = times.take(MAX_TIMES - record.restorable.len()).collect();
 }
 
 /// Adds another router's report. Only the controller knows of oversized shards.
@@ -233,6 +261,7 @@ fn join(mut all: BackupsRecord, report: &BackupsRecord) -> BackupsRecord {
         let newest = all.restorable.entry(*table).or_default();
         *newest = (*newest).max(*millis);
     }
+    all.backed_up.extend(&report.backed_up);
     let room = MAX_TROUBLES.0.saturating_sub(all.troubles.len());
     all.troubles
         .extend(report.troubles.clone().into_iter().take(room));

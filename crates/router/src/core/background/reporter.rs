@@ -51,6 +51,8 @@ pub(crate) struct Splits {
 pub(crate) struct Reports {
     /// The newest restorable moments of this router's tables.
     pub(super) restorable: Mutex<BTreeMap<TableId, u64>>,
+    /// See [`BackupsRecord::backed_up`]. Only the router of the schedule has these.
+    pub(crate) backed_up: Mutex<BTreeMap<TableId, u64>>,
     troubles: Mutex<BTreeMap<Key, (Instant, String)>>,
     pub(crate) splits: Mutex<Splits>,
     /// All triggers of the cluster, by their UUIDs.

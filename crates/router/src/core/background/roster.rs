@@ -29,7 +29,7 @@ pub(crate) struct Roster {
     pub(super) routers: BTreeMap<RouterId, RouterRecord>,
     pub(super) controller: Option<RouterId>,
     /// The value that most routers have for each ability. The controller decides a tie.
-    agreed: BTreeMap<String, String>,
+    pub(super) agreed: BTreeMap<String, String>,
 }
 
 impl Roster {

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use super::backoff::Backoff;
+use super::protection::BackupPolicy;
 use super::roster::{Demand, Roster};
 use crate::core::admin::Admin;
 
@@ -23,6 +24,8 @@ use crate::core::admin::Admin;
 const STORE: &str = "backup store";
 /// The ability of a router that has found the cluster's files in it.
 const CHECKED_STORE: &str = "checked backup store";
+/// The ability of a router that has a [`BackupPolicy`]. Its value is that policy.
+const POLICY: &str = "scheduled backups";
 /// The ability of a router that has an address for every name of a function.
 const ALL_FUNCTIONS: &str = "all functions";
 /// A router announces this many keys of begun work, so that its record stays small.
@@ -126,6 +129,25 @@ pub(crate) fn of_table(table: TableId) -> Demand {
     }
 }
 
+/// One router runs the schedule, because a backup covers all tables.
+pub(crate) fn of_schedule() -> Demand {
+    Demand {
+        key: 0,
+        needs: vec![POLICY.to_owned()],
+        proof: Some(CHECKED_STORE),
+    }
+}
+
+/// The policy that most of the routers with one have.
+pub(crate) fn policy(admin: &Admin) -> BackupPolicy {
+    let roster = admin.shared.share.roster.borrow();
+    let agreed = roster
+        .agreed
+        .get(POLICY)
+        .and_then(|it| serde_json::from_str(it).ok());
+    agreed.unwrap_or(admin.options.backup_policy)
+}
+
 /// An import has no table at first, so jobs have keys of their own.
 pub(crate) fn of_job(job: &Job) -> Demand {
     let mut needs = vec![bucket(&job.bucket)];
@@ -201,6 +223,10 @@ pub(crate) fn offer(admin: &Admin) -> RouterOffer {
     }
     if options.backup_store.is_some() {
         abilities.insert(STORE.to_owned(), String::new());
+    }
+    if options.backup_policy != BackupPolicy::default() {
+        let policy = serde_json::to_string(&options.backup_policy);
+        abilities.insert(POLICY.to_owned(), policy.unwrap_or_default());
     }
     let works = share.is_store_checked.load(Ordering::Relaxed);
     if works {

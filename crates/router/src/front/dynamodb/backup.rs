@@ -9,16 +9,16 @@ use ::dynamodb::request::OnBackups;
 use ::dynamodb::table::{self, Restore, RestoreSource};
 use ::dynamodb::{Error, Exception, Region, constant};
 use api::Reason;
-use backup::{Ending, Info};
-use model::{ArchiveId, TableName};
-use tokio::time::timeout_at;
+use backup::Ending;
+use model::{ClusterId, TableName};
+use tokio::time::{Instant, timeout_at};
 
 use super::error::Failure;
 use super::{Context, Service, job};
 use crate::core::admin::Admin;
 use crate::core::database::call::Call;
 use crate::work::backups::catalog::{self, State};
-use crate::work::backups::{self, continuous, on_demand, restore};
+use crate::work::backups::{self, continuous, on_demand, restore, search};
 
 impl Service {
     /// The response, or an error at the deadline. `sources` are the needs that the archive must meet
@@ -124,23 +124,21 @@ impl Service {
         let admin = self
             .database
             .admin(call, list.table.as_ref(), Right::Read)?;
-        let is_wanted = |id: ArchiveId, info: &Info| {
-            let table = &info.table.name;
-            let right = if is_own(admin, id) {
+        let is_visible = |cluster, table: &TableName| {
+            let right = if is_own(admin, cluster) {
                 Right::Read
             } else {
                 Right::Operator
             };
-            list.wants(table, info.time.is_some(), millis(id, info))
-                && call.caller.allows(right, Some(table.as_str()))
+            call.caller.allows(right, Some(table.as_str()))
         };
-        let found = match catalog::list(admin, list.after, list.limit + 1, &is_wanted).await {
-            Err(backups::Error::NoStore) => Vec::new(),
+        let until = call.deadline - call.deadline.saturating_duration_since(Instant::now()) / 2;
+        let page = match search::list(admin, &list, &is_visible, Some(until)).await {
+            Err(backups::Error::NoStore) => search::Page::default(),
             found => found?,
         };
-        let has_more = found.len() > list.limit;
-        let page: Vec<_> = found.into_iter().take(list.limit).map(described).collect();
-        Ok(Backup::list(&page, has_more, region))
+        let backups: Vec<_> = page.backups.into_iter().map(described).collect();
+        Ok(Backup::list(&backups, page.last, region))
     }
 
     async fn describe_recovery(
@@ -252,7 +250,7 @@ impl Service {
         };
         let found = found.ok_or_else(|| arn.not_found())?;
         // A table of the same name in another cluster may belong to somebody else.
-        if !is_own(admin, found.id) {
+        if !is_own(admin, found.id.cluster) {
             self.database
                 .permit(call, Some(arn.table.as_str()), Right::Operator)?;
         }
@@ -260,8 +258,8 @@ impl Service {
     }
 }
 
-fn is_own(admin: &Admin, id: ArchiveId) -> bool {
-    backups::own_cluster(admin).is_ok_and(|own| own == id.cluster)
+fn is_own(admin: &Admin, cluster: ClusterId) -> bool {
+    backups::own_cluster(admin).is_ok_and(|own| own == cluster)
 }
 
 fn recovery(recovery: Option<continuous::Recovery>) -> String {
@@ -269,11 +267,6 @@ fn recovery(recovery: Option<continuous::Recovery>) -> String {
         Some(recovery) => protocol::recovery(recovery.days, recovery.window.as_ref()),
         None => constant::DESCRIBE_CONTINUOUS_BACKUPS.to_owned(),
     }
-}
-
-/// The tables of one `CreateBackup` share this time.
-fn millis(id: ArchiveId, info: &Info) -> u64 {
-    info.time.map_or(id.number, model::Timestamp::millis)
 }
 
 fn described(
@@ -307,7 +300,8 @@ fn described(
     };
     Backup {
         id,
-        millis: millis(id, &info),
+        millis: search::millis(id, &info),
+        expiry_millis: info.scheduled.and_then(|it| it.expiry_millis),
         recovery_days: info.table.recovery_days,
         name: info.name,
         table: info.table.table(id.table),

@@ -4,6 +4,7 @@
 //! and begins an unfinished copy again.
 
 use std::convert::Infallible;
+use std::ops::Range;
 use std::time::Duration;
 
 use backup::{End, Ending, Folder, Gap, Manifest, Timeline};
@@ -24,6 +25,8 @@ use crate::core::background::share;
 const SAMPLED_SHARDS: usize = 16;
 /// Changes justify a new copy only if they fill this many files.
 const LEAST_FILES: u64 = 4;
+/// Rounds wait while change files are counted, so only this many are at a time.
+const COUNTED_AT_ONCE: usize = 50_000;
 /// A table is idle after this many rounds in a row without changes.
 const IDLE_ROUNDS: u32 = 2;
 
@@ -36,6 +39,8 @@ struct Archiver<'a> {
     is_restorable: bool,
     /// How many of its last paced rounds had no changes.
     empty_rounds: u32,
+    /// The numbers of some change files since the newest copy, and their size.
+    counted: (Range<u64>, u64),
 }
 
 /// Writes an archive until it is complete or broken, and removes it from its table then.
@@ -82,6 +87,7 @@ async fn attempt(
         reporter,
         is_restorable: false,
         empty_rounds: 0,
+        counted: (0..0, 0),
     };
     let done = if archive.is_continuous() {
         archiver.continuous().await.map(|never| match never {})
@@ -167,11 +173,28 @@ impl<'a> Archiver<'a> {
         if !(timing.copy_every.0..timing.copy_every.1).contains(&age) {
             return Ok(age >= timing.copy_every.1);
         }
-        let size =
-            |files: Vec<(_, backup::Entry)>| files.iter().map(|(_, it)| it.bytes).sum::<u64>();
-        let changes = size(self.folder.change_files(newest.first_change).await?);
-        let least = LEAST_FILES * timing.file_bytes as u64;
-        Ok(changes > least && changes > size(self.folder.copy_files(*id).await?))
+        let changes = self.count_changes(newest.first_change).await?;
+        if changes <= LEAST_FILES * timing.file_bytes as u64 {
+            return Ok(false);
+        }
+        let files = self.folder.copy_files(*id).await?;
+        Ok(changes > files.iter().map(|(_, it)| it.bytes).sum())
+    }
+
+    /// The size of the change files from this number on. Each call counts some that the last has not.
+    async fn count_changes(&mut self, first: u64) -> Result<u64, Error> {
+        let (numbers, bytes) = &mut self.counted;
+        if numbers.start != first {
+            (*numbers, *bytes) = (first..first, 0);
+        }
+        let mut files = self.folder.changes_from(numbers.end).await?;
+        for _ in 0..COUNTED_AT_ONCE {
+            let Some((name, file)) = files.next().await? else {
+                break;
+            };
+            (numbers.end, *bytes) = (name.number + 1, *bytes + file.bytes);
+        }
+        Ok(*bytes)
     }
 
     /// Keeps the table on this router until its copy is complete.
@@ -367,7 +390,11 @@ impl<'a> Archiver<'a> {
         };
         // The tables that a router gets at one moment must not keep their rounds in step.
         let longest = timing.round_every.mul_f64(rand::random_range(0.85..1.0));
-        drop(tokio::time::timeout(longest, busy).await);
+        tokio::select! {
+            biased;
+            () = busy => {}
+            () = sleep_by_both_clocks(longest, timing.check_every, || self.admin.now_millis()) => {}
+        }
     }
 
     /// About how many bytes of changes some of the shards keep for this archive.
@@ -398,6 +425,18 @@ impl<'a> Archiver<'a> {
         };
         answers.into_iter().flatten().filter_map(backlog).sum()
     }
+}
+
+/// Timers stop while a laptop sleeps. A stream keeps its old records until the archive has them, so
+/// the wall clock ends this wait too.
+async fn sleep_by_both_clocks(time: Duration, step: Duration, now_millis: impl Fn() -> u64) {
+    let until = now_millis().saturating_add(time.as_millis() as u64);
+    let by_wall_clock = async {
+        while now_millis() <= until {
+            sleep(step).await;
+        }
+    };
+    drop(tokio::time::timeout(time, by_wall_clock).await);
 }
 
 fn manifest(copied: Copied, highest: Timestamp, before: Complete) -> (u64, Manifest) {
@@ -434,4 +473,20 @@ fn describe_gap(gap: &Gap) -> String {
         "it can't be restored to the time from {after} until its new copy, because {}",
         gap.reason
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_rest_ends_by_the_faster_clock() {
+        let second = Duration::from_secs(1);
+        for (speed, seconds) in [(0, 60), (1, 60), (1000, 3)] {
+            let began = Instant::now();
+            let wall = || began.elapsed().as_millis() as u64 * speed;
+            sleep_by_both_clocks(60 * second, 3 * second, wall).await;
+            assert_eq!(began.elapsed().as_secs(), seconds);
+        }
+    }
 }

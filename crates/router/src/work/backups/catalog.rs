@@ -1,21 +1,16 @@
-//! Finds and lists backups. All comes from the backup store, so those of lost clusters are there
-//! too.
+//! Finds and describes a backup. All comes from the backup store, so those of lost clusters are
+//! there too.
 
 use std::ops::RangeInclusive;
 
 use ::dynamodb::backup::key;
 use backup::{Definition, End, Ending, Folder, Info};
-use environment::join_all;
 use model::{ArchiveId, Table, TableName, Timestamp};
-use tracing::warn;
 
 use super::{Error, own_cluster, period_millis, period_start, record, repository};
 use crate::core::admin::Admin;
 use crate::core::background::shards::{has_shards, soon};
 use crate::core::directory::TableEntry;
-
-/// How many archives are read at a time.
-const AT_ONCE: usize = 16;
 
 /// A backup on demand, or a continuous archive that no table of this cluster writes.
 #[derive(Debug, Clone)]
@@ -67,16 +62,13 @@ pub(crate) async fn find(
 ) -> Result<Option<Backup>, Error> {
     let repository = repository(admin)?;
     let number = wanted.0;
-    let ids = repository
-        .archives(|cluster, table| {
-            key(ArchiveId {
-                number,
-                table,
-                cluster,
-            }) == wanted
-        })
-        .await?;
-    for id in ids.into_iter().filter(|id| id.number == number) {
+    let tables = repository.tables().await?.into_iter();
+    let ids = tables.map(|(cluster, table)| ArchiveId {
+        number,
+        table,
+        cluster,
+    });
+    for id in ids.filter(|id| key(*id) == wanted) {
         if let Some(backup) = read(admin, &repository.folder(id), &|_, info| {
             info.table.name == *table
         })
@@ -88,57 +80,9 @@ pub(crate) async fn find(
     Ok(None)
 }
 
-/// Up to `limit` backups, oldest first, after the one with this [`key`].
-pub(crate) async fn list(
-    admin: &Admin,
-    after: Option<(u64, u32)>,
-    limit: usize,
-    is_wanted: Filter<'_>,
-) -> Result<Vec<Backup>, Error> {
-    let mut ids = repository(admin)?.archives(|_, _| true).await?;
-    ids.retain(|id| Some(key(*id)) > after);
-    read_all(admin, ids, limit, is_wanted).await
-}
-
-/// The continuous archives of this name that this cluster has written and ended, newest first.
-pub(super) async fn histories(admin: &Admin, table: &TableName) -> Result<Vec<Backup>, Error> {
-    let cluster = own_cluster(admin)?;
-    let mut ids = repository(admin)?.archives(|of, _| of == cluster).await?;
-    ids.retain(|id| record::is_continuous(id.number));
-    ids.reverse();
-    read_all(admin, ids, usize::MAX, &|_, info| info.table.name == *table).await
-}
-
-async fn read_all(
-    admin: &Admin,
-    ids: Vec<ArchiveId>,
-    limit: usize,
-    is_wanted: Filter<'_>,
-) -> Result<Vec<Backup>, Error> {
-    let repository = repository(admin)?;
-    let folders: Vec<_> = ids.into_iter().map(|id| repository.folder(id)).collect();
-    let mut backups = Vec::new();
-    for some in folders.chunks(AT_ONCE) {
-        if backups.len() >= limit {
-            break;
-        }
-        for found in join_all(some.iter().map(|folder| read(admin, folder, is_wanted))).await {
-            match found {
-                Ok(backup) => backups.extend(backup),
-                Err(Error::Archive(error)) if error.is_damage() => {
-                    warn!(%error, "a backup can't be listed");
-                }
-                Err(error) => return Err(error),
-            }
-        }
-    }
-    backups.truncate(limit);
-    Ok(backups)
-}
-
 /// `None` if the archive is not wanted, is being written for point-in-time restore, or offers
 /// nothing.
-async fn read(
+pub(super) async fn read(
     admin: &Admin,
     folder: &Folder,
     is_wanted: Filter<'_>,
@@ -197,6 +141,8 @@ async fn nameless(
         time,
         sources: Vec::new(),
         gap: None,
+        has_subfolders: false,
+        scheduled: None,
     };
     if !is_wanted(id, &info) {
         return Err(damage.into());
@@ -209,7 +155,7 @@ async fn nameless(
 }
 
 /// Whether a table in this router's directory has the archive.
-fn is_written(admin: &Admin, id: ArchiveId) -> Result<bool, Error> {
+pub(super) fn is_written(admin: &Admin, id: ArchiveId) -> Result<bool, Error> {
     let has_it = |entry: &std::sync::Arc<TableEntry>| {
         has_shards(&entry.value) && entry.value.features.backups.archive(id.number).is_some()
     };
@@ -239,7 +185,7 @@ async fn state(admin: &Admin, folder: &Folder, info: &Info) -> Result<State, Err
     {
         // Another cluster may be writing it.
         let since = admin.now_millis().saturating_sub(backup::IDLE_MILLIS);
-        is_running = folder.is_written_since(None, since).await?;
+        is_running = folder.is_written_since(since).await?;
     }
     if let Some((_, manifest)) = copies.complete.first() {
         return Ok(State::Available {

@@ -5,13 +5,14 @@
 use std::ops::RangeInclusive;
 
 use ::dynamodb::Region;
+use ::dynamodb::backup::{decline, is_declined};
 use ::dynamodb::table::global;
 use api::Reason;
 use backup::{Definition, End, Ending, Gap, Info};
 use model::{Archive, Level, Table, TableId, TableName, TableSettings, Timestamp};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::record::Named;
+use super::record::{Kind, Named};
 use super::round::Writer;
 use super::{Error, own_folder, period_start, record};
 use crate::core::access::clearance::Judged;
@@ -93,7 +94,19 @@ pub(crate) async fn turn_on(
     Ok(Recovery { days, window })
 }
 
-/// Turns point-in-time restore off. The archive stays until its period is over.
+/// Turns point-in-time restore on for the cluster's policy, unless the table has changed since it
+/// was read.
+pub(super) async fn turn_on_by_default(
+    admin: &Admin,
+    entry: &TableEntry,
+    days: u32,
+) -> Result<(), Error> {
+    let wanted = (entry.value.settings.clone(), days);
+    begin(admin, entry, wanted, None, soon()).await.map(drop)
+}
+
+/// Turns point-in-time restore off, also against the cluster's policy. The archive stays until its
+/// period is over.
 pub(crate) async fn turn_off(
     admin: &Admin,
     name: Named<'_>,
@@ -102,9 +115,21 @@ pub(crate) async fn turn_off(
 ) -> Result<(), Error> {
     loop {
         let entry = record::available_or(admin, name, Table::stores_last_writes, deadline).await?;
-        let (settings, longest) = wish(&entry.value, region, None)?;
-        let Some(archive) = entry.value.features.backups.continuous() else {
-            return Ok(());
+        let (table, features) = (&entry.value, &entry.value.features);
+        let (mut settings, longest) = wish(table, region, None)?;
+        let declines = longest.is_none()
+            && admin.options.level >= Level::FORMAT_5
+            && !table.stores_last_writes()
+            && !is_declined(&settings);
+        if declines {
+            decline(&mut settings);
+        }
+        let Some(archive) = features.backups.continuous() else {
+            let same = (features.version, features.backups.clone());
+            if !declines || record::set_with(admin, &entry, settings, same, deadline).await? {
+                return Ok(());
+            }
+            continue;
         };
         if let Some(days) = longest {
             if set_period(admin, &entry, (settings, days)).await? {
@@ -156,8 +181,14 @@ pub(crate) async fn discard(admin: &Admin, table: TableId, archive: u64) -> Resu
 /// Records in the store why a table's continuous archive has ended. Otherwise a restore of the whole
 /// cluster would go back to that time. If the store is away, this goes on in the background.
 pub(super) async fn note_end(admin: &Admin, table: &Table, cause: Ending) {
-    let archive = table.features.backups.continuous();
-    if let Some(Ok(folder)) = archive.map(|it| own_folder(admin, table.id, it.id)) {
+    if let Some(archive) = table.features.backups.continuous() {
+        note_end_of(admin, table.id, archive.id, cause).await;
+    }
+}
+
+/// The same for any archive.
+pub(super) async fn note_end_of(admin: &Admin, table: TableId, archive: u64, cause: Ending) {
+    if let Ok(folder) = own_folder(admin, table, archive) {
         let end = End {
             millis: admin.now_millis(),
             cause,
@@ -208,7 +239,7 @@ async fn begin(
 ) -> Result<Option<u64>, Error> {
     let table = &entry.value;
     let (items, bytes) = describe::size(admin, table).await;
-    let id = record::next_archive(admin, table, true).await?;
+    let id = record::next_archive(admin, table, Kind::Continuous).await?;
     let folder = own_folder(admin, table.id, id)?;
     let info = Info {
         table: Definition::of(table),
@@ -218,6 +249,8 @@ async fn begin(
         time: None,
         sources: table.shards.iter().map(|shard| shard.number).collect(),
         gap,
+        has_subfolders: false,
+        scheduled: None,
     };
     folder.write_info(&info).await?;
     let mut backups = table.features.backups.clone();

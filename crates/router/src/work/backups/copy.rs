@@ -1,4 +1,4 @@
-//! Copies a table's items to an archive, by a consistent scan of one shard after the other.
+//! Copies a table's items to an archive, by a consistent scan in the order of the hashes.
 
 use backup::Folder;
 use futures::{StreamExt as _, stream};
@@ -23,7 +23,7 @@ pub(super) async fn copy(admin: &Admin, folder: &Folder, reporter: &Reporter<'_>
         if reader.is_done() {
             return None;
         }
-        let read = || reader.clone().read(admin, folder.id.table);
+        let read = || reader.clone().read_several(admin, folder.id.table);
         Some(reporter.retry(read).await)
     };
     let write = |piece: Piece| async move {
@@ -36,8 +36,9 @@ pub(super) async fn copy(admin: &Admin, folder: &Folder, reporter: &Reporter<'_>
         Some(written)
     };
     let mut written = stream::unfold(Reader::new(), read)
+        .flat_map(stream::iter)
         .map(write)
-        .buffered(2)
+        .buffered(2 * admin.options.timing.backups.files_at_once)
         .boxed();
     let mut copied = Copied {
         id,

@@ -9,19 +9,22 @@ use api::Reason;
 use backup::{End, Ending};
 use futures::TryFutureExt as _;
 use model::{ArchiveId, ClusterId, Level, Table};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 use tracing::warn;
 
+use super::record::Kind;
 use super::{Error, close, continuous, fork, own_cluster, own_folder, record};
 use crate::core::admin::Admin;
 use crate::core::background::reporter::Topic;
 use crate::core::background::shards::soon;
+use crate::core::background::share;
+use crate::core::tables::A_MOMENT;
 
 /// The key in the metadata of an error that says that backups keep a table from being deleted.
 pub(crate) const HELD_BY_BACKUP: &str = "held_by_backup";
 
-/// Fails while a backup of the table runs. With point-in-time restore, it waits until the writes
-/// before the call can be restored.
+/// Fails while a manual backup of the table runs. With point-in-time restore, it waits until the
+/// writes before the call can be restored.
 pub(crate) async fn prepare(
     admin: &Admin,
     table: &Table,
@@ -35,6 +38,9 @@ pub(crate) async fn prepare(
             .with(HELD_BY_BACKUP, true)
     };
     for archive in backups.on_demand() {
+        if is_scheduled(admin, table, archive.id).await {
+            continue;
+        }
         // The archiver removes a complete backup from the features a moment later.
         let is_complete = timeout_at(deadline, is_complete(admin, table, archive.id)).await;
         if !matches!(is_complete, Ok(Ok(true))) && !mutant!(TableDeletedDuringBackup) {
@@ -61,6 +67,27 @@ pub(crate) async fn prepare(
     Ok(())
 }
 
+/// A backup begins without its `archive.json`, and the store may be away. Then its id decides.
+async fn is_scheduled(admin: &Admin, table: &Table, archive: u64) -> bool {
+    if Kind::of(archive) != Kind::Scheduled {
+        return false;
+    }
+    let info = async {
+        own_folder(admin, table.id, archive)
+            .ok()?
+            .info()
+            .await
+            .ok()?
+    };
+    match timeout(A_MOMENT, info).await {
+        Ok(Some(info)) => info.scheduled.is_some(),
+        _ => {
+            share::policy(admin).every_millis.is_some()
+                && admin.check_level(Level::FORMAT_5, soon()).await.is_ok()
+        }
+    }
+}
+
 async fn is_complete(admin: &Admin, table: &Table, archive: u64) -> Result<bool, Error> {
     Ok(!own_folder(admin, table.id, archive)?
         .copies()
@@ -71,6 +98,13 @@ async fn is_complete(admin: &Admin, table: &Table, archive: u64) -> Result<bool,
 
 /// Called once the deletion is certain. An older controller would not end the archive.
 pub(crate) async fn conclude(admin: &Admin, table: &Table) {
+    for archive in table.features.backups.on_demand() {
+        // It ends with the table's duties. If it gets complete first, this note is ignored.
+        if Kind::of(archive.id) == Kind::Scheduled {
+            let cause = Ending::Broken("its table was deleted".to_owned());
+            continuous::note_end_of(admin, table.id, archive.id, cause).await;
+        }
+    }
     if table.features.backups.continuous().is_some() && has_older_process(admin, table).await {
         continuous::note_end(admin, table, Ending::Deleted).await;
     }

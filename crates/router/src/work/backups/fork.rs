@@ -6,8 +6,9 @@
 //! The old folder then counts as another cluster's.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use backup::{Ending, FileName, Folder, Header};
+use backup::{ChangeFiles, Ending, FileName, Folder, Header};
 use coordination::CreateMode;
 use coordination::records::Record as _;
 use coordination::tree::Node;
@@ -52,12 +53,13 @@ pub(super) struct Guard {
 
 impl Guard {
     /// Fails if a file around the number `last` or beyond is not from this cluster. Returns the
-    /// numbers and the headers of the new ones.
+    /// numbers and the headers of the new ones. `fresh` has the newest files if the caller has just
+    /// listed them, and the time that this took.
     pub(super) async fn check(
         &mut self,
         admin: &Admin,
         folder: &Folder,
-        last: u64,
+        (last, fresh): (u64, Option<(ChangeFiles, Duration)>),
         answers: &Answers,
     ) -> Result<Vec<(u64, Header)>, Error> {
         let (began, id, mut added) = (Instant::now(), folder.id, Vec::new());
@@ -65,13 +67,19 @@ impl Guard {
             return Ok(added);
         }
         let next = last.saturating_sub(LOOK_BACK);
-        let (files, end) = join(
-            folder.change_files(*self.first.get_or_insert(next)),
-            folder.end(),
-        )
-        .await;
-        let rest =
-            (began.elapsed() * REST_FACTOR).min(admin.options.timing.backups.round_every / 2);
+        let (first, (fresh, took)) = (*self.first.get_or_insert(next), fresh.unzip());
+        let listing = async {
+            let (mut files, Some(mut fresh)) = (Vec::new(), fresh) else {
+                return folder.change_files(first).await;
+            };
+            while let Some(file) = fresh.next_down_to(first).await? {
+                files.push(file);
+            }
+            Ok(files)
+        };
+        let (files, end) = join(listing, folder.end()).await;
+        let rest = (began.elapsed().max(took.unwrap_or_default()) * REST_FACTOR)
+            .min(admin.options.timing.backups.round_every / 2);
         if end.is_ok_and(|end| end.is_some_and(|it| is_by_shard(&it.cause))) {
             // A shard's archive stays broken. So if all go on, it was a shard of a copy.
             let go_on =

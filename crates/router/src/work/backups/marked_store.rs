@@ -75,6 +75,30 @@ impl Store for MarkedStore {
             .await
     }
 
+    fn is_directory(&self) -> bool {
+        self.store.is_directory()
+    }
+
+    async fn list_back(
+        &self,
+        folder: &str,
+        before: &str,
+        limit: usize,
+    ) -> Result<Vec<Entry>, StoreError> {
+        self.checked(folder, self.store.list_back(folder, before, limit).await?)
+            .await
+    }
+
+    async fn folders_page(
+        &self,
+        folder: &str,
+        after: &str,
+        limit: usize,
+    ) -> Result<Vec<String>, StoreError> {
+        self.checked(folder, self.store.folders_page(folder, after, limit).await?)
+            .await
+    }
+
     async fn folders(&self, folder: &str) -> Result<Vec<String>, StoreError> {
         self.checked(folder, self.store.folders(folder).await?)
             .await

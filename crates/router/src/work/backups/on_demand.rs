@@ -9,19 +9,20 @@
 //! 3. It closes them at *T*, so that all later writes are above it. Then it records *T*.
 
 use ::dynamodb::backup::key;
-use backup::{Definition, Info};
+use backup::{Definition, Info, Scheduled};
 use environment::join_all;
 use futures::future::try_join_all;
-use model::{Archive, ArchiveId, Level, LoadFrom, Table, TableName, Timestamp};
+use model::{Archive, ArchiveId, Level, LoadFrom, Table, TableId, TableName, Timestamp};
 use tokio::time::{Instant, timeout, timeout_at};
 use tracing::warn;
 
 use super::catalog::{Backup, State};
-use super::record::Named;
+use super::record::{Kind, Named};
 use super::{Error, close, own_cluster, own_folder, record, repository};
 use crate::core::access::clearance::Judged;
 use crate::core::admin::Admin;
 use crate::core::background::backoff::Backoff;
+use crate::core::background::shards::soon;
 use crate::core::tables::{A_MOMENT, describe};
 
 /// The most backups of one table that run at a time.
@@ -46,35 +47,107 @@ pub(crate) async fn create(
     let mut added = Vec::new();
     let begun = async {
         for some in tables.chunks(AT_ONCE) {
-            let results = join_all(some.iter().map(|table| add(admin, *table, deadline))).await;
+            let results = join_all(
+                some.iter()
+                    .map(|table| add(admin, *table, Kind::Manual, deadline)),
+            )
+            .await;
             added.extend(results.iter().flatten().cloned());
             results
                 .into_iter()
                 .try_for_each(|result| result.map(drop))?;
         }
-        fix_time(admin, &added, name, deadline).await
+        fix_time(admin, &added, (name, None), deadline).await
     };
     let begun = begun.await;
     if begun.is_err() {
-        // If this fails too, their archivers remove them later.
-        join_all(
-            added
-                .iter()
-                .map(|(table, id)| record::remove_archive(admin, table.id, *id)),
-        )
-        .await;
+        remove(admin, &added).await;
     }
     begun
 }
 
-async fn add(admin: &Admin, name: Named<'_>, deadline: Instant) -> Result<(Table, u64), Error> {
+/// Like [`create`], but leaves out the tables that can't be backed up now. Returns their errors.
+pub(super) async fn create_scheduled(
+    admin: &Admin,
+    tables: &[&Table],
+    name: &str,
+    scheduled: Scheduled,
+) -> Vec<(TableId, Error)> {
+    let patience = admin.options.timing.backups.abandon_after / 4;
+    let (mut added, mut failed, mut leftovers) = (Vec::new(), Vec::new(), Vec::new());
+    let deadline = Instant::now() + patience;
+    for some in tables
+        .chunks(AT_ONCE)
+        .take_while(|_| Instant::now() < deadline)
+    {
+        let adding = some
+            .iter()
+            .map(|it| add(admin, (&it.name, Judged::ByName), Kind::Scheduled, soon()));
+        for (result, table) in join_all(adding).await.into_iter().zip(some) {
+            match result {
+                Ok(archive) => added.push(archive),
+                Err(error) => failed.push((table.id, error)),
+            }
+        }
+    }
+    let mut ready = Vec::new();
+    for some in added.chunks(AT_ONCE) {
+        // An election must not part a table from the others.
+        let deadline = Instant::now() + patience / 8;
+        let closing = some
+            .iter()
+            .map(|(table, id)| close(admin, table, *id, Timestamp::ZERO, deadline));
+        for (result, archive) in join_all(closing)
+            .await
+            .into_iter()
+            .zip(some.iter().cloned())
+        {
+            if let Err(error) = result {
+                failed.push((archive.0.id, error));
+                leftovers.push(archive);
+            } else {
+                ready.push(archive);
+            }
+        }
+    }
+    if let Err(error) = fix_time(
+        admin,
+        &ready,
+        (name, Some(scheduled)),
+        Instant::now() + patience,
+    )
+    .await
+    {
+        failed.extend(ready.iter().map(|(table, _)| (table.id, error.clone())));
+        leftovers.extend(ready);
+    }
+    remove(admin, &leftovers).await;
+    failed
+}
+
+/// If this fails, their archivers remove them later.
+async fn remove(admin: &Admin, archives: &[(Table, u64)]) {
+    join_all(
+        archives
+            .iter()
+            .map(|(table, id)| record::remove_archive(admin, table.id, *id)),
+    )
+    .await;
+}
+
+async fn add(
+    admin: &Admin,
+    name: Named<'_>,
+    kind: Kind,
+    deadline: Instant,
+) -> Result<(Table, u64), Error> {
     loop {
         let entry = record::available(admin, name, deadline).await?;
         let mut backups = entry.value.features.backups.clone();
         if backups.on_demand().count() >= MAX_RUNNING {
             return Err(Error::TooManyBackups(name.0.clone()));
         }
-        let id = record::next_archive(admin, &entry.value, false).await?;
+        let id = record::next_archive(admin, &entry.value, kind).await?;
         backups.archives.push(Archive {
             id,
             recovery_days: None,
@@ -88,7 +161,7 @@ async fn add(admin: &Admin, name: Named<'_>, deadline: Instant) -> Result<(Table
 async fn fix_time(
     admin: &Admin,
     archives: &[(Table, u64)],
-    name: &str,
+    label: (&str, Option<Scheduled>),
     deadline: Instant,
 ) -> Result<Vec<Backup>, Error> {
     // The first `Close` only waits for the shards. An answer must not precede the start of the
@@ -110,7 +183,7 @@ async fn fix_time(
     for some in archives.chunks(AT_ONCE) {
         let written = try_join_all(
             some.iter()
-                .map(|(table, id)| write_info(admin, (table, size(table)), *id, name, time)),
+                .map(|(table, id)| write_info(admin, (table, size(table)), *id, label, time)),
         );
         let late = |_| Error::Delayed("the backup store does not answer in time".to_owned());
         backups.extend(timeout_at(deadline, written).await.map_err(late)??);
@@ -122,7 +195,7 @@ async fn write_info(
     admin: &Admin,
     (table, (items, bytes)): (&Table, (u64, u64)),
     id: u64,
-    name: &str,
+    (name, scheduled): (&str, Option<Scheduled>),
     time: Timestamp,
 ) -> Result<Backup, Error> {
     let folder = own_folder(admin, table.id, id)?;
@@ -134,6 +207,8 @@ async fn write_info(
         time: Some(time),
         sources: table.shards.iter().map(|shard| shard.number).collect(),
         gap: None,
+        has_subfolders: false,
+        scheduled,
     };
     folder.write_info(&info).await?;
     Ok(Backup {
@@ -223,31 +298,14 @@ pub(crate) async fn delete(admin: &Admin, backup: &Backup) -> Result<(), Error> 
     // A history under this cluster's id may be that of a copy.
     if let State::Continuous(history) = &backup.state
         && history.end.is_none()
-        && (*history.window.end() > since || folder.is_written_since(None, since).await?)
+        && (*history.window.end() > since || folder.is_written_since(since).await?)
     {
         let cluster = id.cluster;
         return Err(Error::BackupInUse(format!(
             "cluster {cluster} may still write this history: turn it off there, or wait ten minutes if that cluster is gone"
         )));
     }
-    let restores = |table: &Table| {
-        let loading = table
-            .features
-            .backups
-            .loading
-            .as_ref()
-            .filter(|it| it.failure.is_none());
-        loading
-            .is_some_and(|it| matches!(it.from, LoadFrom::Archive { archive, .. } if archive == id))
-    };
-    let target = admin
-        .directory
-        .snapshot()
-        .tables()
-        .map(|it| &it.value)
-        .find(|it| restores(it))
-        .map(|it| it.name.clone());
-    if let Some(target) = target {
+    if let Some(target) = restored_to(admin, id) {
         return Err(Error::BackupInUse(format!(
             "the backup is being restored to table {target}"
         )));
@@ -260,4 +318,25 @@ pub(crate) async fn delete(admin: &Admin, backup: &Backup) -> Result<(), Error> 
     });
     drop(timeout(A_MOMENT, purged).await);
     Ok(())
+}
+
+/// A table that loads this archive.
+pub(super) fn restored_to(admin: &Admin, id: ArchiveId) -> Option<TableName> {
+    let restores = |table: &Table| {
+        let loading = table
+            .features
+            .backups
+            .loading
+            .as_ref()
+            .filter(|it| it.failure.is_none());
+        loading
+            .is_some_and(|it| matches!(it.from, LoadFrom::Archive { archive, .. } if archive == id))
+    };
+    admin
+        .directory
+        .snapshot()
+        .tables()
+        .map(|it| &it.value)
+        .find(|it| restores(it))
+        .map(|it| it.name.clone())
 }

@@ -57,15 +57,32 @@ pub(super) async fn next_version(admin: &Admin, table: &Table) -> Result<u64, Er
     Ok(table.features.next_version(admin.now_millis()))
 }
 
-/// The id for a new archive: even for a continuous one, and otherwise odd. A continuous archive gets
-/// its `archive.json` before its id is certain, and that file must not replace a backup's.
-pub(super) async fn next_archive(
-    admin: &Admin,
-    table: &Table,
-    continuous: bool,
-) -> Result<u64, Error> {
+/// What an archive is for. Its id tells that without the backup store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// It gets its `archive.json` before its id is certain, and that file must not replace a backup's.
+    Continuous,
+    Manual,
+    /// A manual backup of release 0.4.0 can have such an id too, so its `archive.json` decides.
+    Scheduled,
+}
+
+impl Kind {
+    pub(super) fn of(archive: u64) -> Self {
+        match archive % 1000 {
+            _ if is_continuous(archive) => Self::Continuous,
+            999 => Self::Scheduled,
+            _ => Self::Manual,
+        }
+    }
+}
+
+/// The id for a new archive.
+pub(super) async fn next_archive(admin: &Admin, table: &Table, kind: Kind) -> Result<u64, Error> {
     let version = next_version(admin, table).await?;
-    Ok(version + u64::from(is_continuous(version) != continuous))
+    Ok((version..u64::MAX)
+        .find(|it| Kind::of(*it) == kind)
+        .unwrap_or(version))
 }
 
 /// What [`next_archive`] has made this id for.

@@ -3,6 +3,7 @@
 
 use std::ops::RangeInclusive;
 
+use ::dynamodb::backup::meant_millis;
 use ::dynamodb::time::utc;
 use backup::{Definition, Ending, Folder, Timeline};
 use model::table::default_shape;
@@ -12,9 +13,12 @@ use model::{
 };
 use tokio::time::{Instant, timeout_at};
 
-use super::catalog::{self, Backup, State};
+use super::catalog::{Backup, State};
 use super::round::Writer;
-use super::{Error, continuous, fork, own_cluster, own_folder, period_start, repository};
+use super::{
+    Error, continuous, fork, own_cluster, own_folder, period_millis, period_start, repository,
+    search,
+};
 use crate::core::admin::Admin;
 use crate::core::background::shards::{has_shards, soon};
 use crate::core::tables::create::{self, NewTable};
@@ -22,6 +26,8 @@ use crate::core::tables::{A_MOMENT, Wait};
 
 /// A restored table gets at least one shard for this many bytes.
 const SHARD_BYTES: u64 = 1 << 30;
+/// A restore may begin a quarter of an hour before the recovery period.
+const GRACES_IN_A_DAY: u64 = 96;
 
 /// What a restore loads.
 #[derive(Debug, Clone)]
@@ -60,6 +66,7 @@ pub(crate) async fn of_backup(
         (State::Continuous(history), _) => {
             let timeline = super::timeline(admin, &folder, at).await?;
             in_timeline(
+                admin,
                 &folder,
                 &timeline,
                 &history.window,
@@ -119,7 +126,7 @@ pub(crate) async fn at_time(
             found => return found,
         },
     };
-    for backup in catalog::histories(admin, name).await? {
+    for backup in search::histories(admin, name).await? {
         if let (None, State::Continuous(history)) = (at, &backup.state)
             && let Some(Ending::Broken(reason)) = history.end.as_ref().map(|it| &it.cause)
         {
@@ -148,7 +155,10 @@ async fn of_table(
     let archive = table.features.backups.continuous();
     let archive = archive.ok_or_else(|| Error::TurnedOff(table.name.clone()))?;
     let folder = own_folder(admin, table.id, archive.id)?;
-    let mut timeline = super::timeline(admin, &folder, at).await?;
+    let mut timeline = match at {
+        Some(_) => super::timeline(admin, &folder, at).await?,
+        None => Timeline::default(),
+    };
     let start = period_start(admin, archive.recovery_days.unwrap_or_default());
     let mut window = timeline.window(start);
     let is_later = |at: u64| window.as_ref().map_or(archive.id, |it| *it.end()) < at;
@@ -169,10 +179,9 @@ async fn of_table(
                 ))
             })?;
         at = at.or(Some(latest));
-        timeline = super::timeline(admin, &folder, at).await?;
-        window = timeline
-            .window(start)
-            .map(|it| *it.start()..=latest.max(*it.end()));
+        let copies = folder.copies_for(Timestamp::end_of_millis(at.unwrap_or(latest)));
+        timeline.copies = admin.shared.call_lists.in_turn(Box::pin(copies)).await?;
+        (window, timeline.damage) = (timeline.copies.window(start, latest), None);
     } else {
         refuse_fork(admin, &folder, &timeline, deadline).await?;
     }
@@ -188,7 +197,14 @@ async fn of_table(
         };
         return Err(damage.map_or_else(incomplete, Error::from));
     };
-    in_timeline(&folder, &timeline, &window, at, Definition::of(table))
+    in_timeline(
+        admin,
+        &folder,
+        &timeline,
+        &window,
+        at,
+        Definition::of(table),
+    )
 }
 
 /// The newest times may come from a copy of the cluster, until a round notices that. A table whose
@@ -212,6 +228,7 @@ async fn refuse_fork(
 }
 
 fn in_timeline(
+    admin: &Admin,
     folder: &Folder,
     timeline: &Timeline,
     window: &RangeInclusive<u64>,
@@ -228,12 +245,20 @@ fn in_timeline(
             "{damage}: restore to {latest} or earlier"
         )));
     }
-    let at = at.unwrap_or(*window.end());
+    // The start of the recovery period has moved on since the client read it. Its files are still there.
+    let kept = window
+        .start()
+        .saturating_sub(period_millis(admin, 1) / GRACES_IN_A_DAY);
+    let taken = timeline
+        .copies
+        .window(kept, *window.end())
+        .unwrap_or(window.clone());
+    let at = at.map_or(*window.end(), |at| meant_millis(at, *taken.start()));
     let time = Timestamp::end_of_millis(at);
     let Some((copy, manifest)) = timeline
         .copies
         .serving(time)
-        .filter(|_| window.contains(&at))
+        .filter(|_| taken.contains(&at))
     else {
         if let Some(damage) = timeline
             .copies

@@ -2,7 +2,8 @@
 //!
 //! 1. It closes all shards at a time, and checks that no [copy](super::fork) of the cluster writes.
 //! 2. It reads their changes, up to the positions in their answers.
-//! 3. It writes them as change files. The last one names the lowest resolved time of all shards.
+//! 3. It encodes several change files at a time, and stores them in order. The last one names the
+//!    lowest resolved time of all shards.
 //! 4. Only then it lets the shards trim these changes.
 //!
 //! Several routers may run rounds at once. Each one continues only from positions that it has seen
@@ -12,12 +13,17 @@
 //! source, whose changes must follow its parent's. So it *enters* by a file that has none of its
 //! changes, after the round has read its predecessor to the end.
 
+mod start;
+
 use std::collections::{BTreeSet, VecDeque};
 
-use backup::{ChangeLine, Definition, Folder, Header, Info, Positions, Timeline};
+use backup::{ChangeLine, Definition, Folder, Header, Info, Packed, Positions};
 use environment::join_all;
+use futures::future::join;
 use model::{Archive, Bounds, Breakage, Cause, Change, Timestamp, split};
 use tokio::sync::SemaphorePermit;
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 use super::Error;
 use super::close::{self, Answers};
@@ -76,6 +82,13 @@ struct Pending {
     after: Positions,
 }
 
+/// A file that another thread encodes, with the end of its header.
+struct Packing {
+    file: JoinHandle<Result<Packed, backup::Error>>,
+    after: Positions,
+    resolved: Option<Timestamp>,
+}
+
 /// What a round has read so far.
 #[derive(Default)]
 struct Reading<'a> {
@@ -86,7 +99,11 @@ struct Reading<'a> {
     done: BTreeSet<u32>,
     /// Why another source was not.
     failure: Option<String>,
-    /// The sources with changes that were stored since the permit was taken.
+    /// The files that are not stored yet, oldest first.
+    packing: VecDeque<Packing>,
+    /// When the first file since the permit was taken got full.
+    turn: Option<Instant>,
+    /// The sources with changes in the files since then.
     unsettled: BTreeSet<u32>,
     permit: Option<SemaphorePermit<'a>>,
 }
@@ -125,39 +142,21 @@ impl<'a> Writer<'a> {
         let time = Timestamp::end_of_millis(admin.now_millis()).max(least);
         let answers = close::close(admin, id.table, id.number, time).await?;
         let first = first_sources(&info, &answers)?;
-        if self.number.is_none() || self.lacks_settled(&answers).is_some() {
-            self.guard.rests_until = None;
-            let find = Box::pin(self.find_stored(&answers));
-            admin.shared.archive_lists.in_turn(find).await?;
-        }
-        let newest = self.number.unwrap_or_default();
-        for (number, header) in self
-            .guard
-            .check(admin, &self.folder, newest, &answers)
-            .await?
-        {
-            self.number = self.number.max(Some(number));
-            self.learn(&header);
-        }
+        self.follow_store(&answers).await?;
+        self.choose_layout(&info).await?;
         for (source, start) in first {
             self.stored.entry(source).or_insert(start);
         }
         let objection = answers.objection(admin.now_millis());
-        let Reading {
-            pending,
-            mut bytes,
-            failure,
-            permit,
-            ..
-        } = self.read_all(&info, &answers).await?;
-        let objection = failure.or(objection);
+        let mut reading = self.read_all(&info, &answers).await?;
+        let objection = reading.failure.take().or(objection);
         let lowest = answers.bounds.values().min_by_key(|it| it.resolved);
         let resolved = lowest.map(|it| it.resolved).filter(|_| objection.is_none());
-        bytes += pending.bytes;
-        if !pending.after.is_empty() || (resolved.is_some() && info.time.is_none()) {
-            self.store(pending, resolved, &answers).await?;
+        if !reading.pending.after.is_empty() || (resolved.is_some() && info.time.is_none()) {
+            self.end_file(&mut reading, resolved, &answers)?;
         }
-        drop(permit);
+        self.store(&mut reading, 0).await?;
+        reading.permit = None;
         let unsettled = answers
             .bounds
             .iter()
@@ -179,7 +178,7 @@ impl<'a> Writer<'a> {
             trouble: objection
                 .or(answers.refusal())
                 .or_else(|| lowest.and_then(|it| stuck(it, time))),
-            bytes,
+            bytes: reading.bytes,
         })
     }
 
@@ -226,6 +225,7 @@ impl<'a> Writer<'a> {
             let after = self.stored.get(&source).copied().unwrap_or(bounds.start);
             unread.extend(reading.rest(source, (after, bounds.last)));
         }
+        let timing = &admin.options.timing.backups;
         while !unread.is_empty() {
             let some = unread.drain(..PAGES_AT_ONCE.min(unread.len()));
             let pages = join_all(some.map(|(source, range)| async move {
@@ -235,7 +235,9 @@ impl<'a> Writer<'a> {
                     changes::read(admin, table, source, range).await,
                 )
             }));
-            for (source, (mut after, last), page) in pages.await {
+            let (pages, stored) = join(pages, self.store(reading, timing.files_at_once)).await;
+            stored?;
+            for (source, (mut after, last), page) in pages {
                 match page {
                     Ok(changes) => {
                         for (position, change) in changes {
@@ -248,27 +250,18 @@ impl<'a> Writer<'a> {
                     Err(_) if mutant!(ResolvedDespiteUnread) => _ = reading.done.insert(source),
                     Err(error) => reading.failure = Some(error.to_string()),
                 }
-                if reading.pending.bytes >= admin.options.timing.backups.file_bytes {
-                    self.end_file(reading, answers).await?;
+                if reading.pending.bytes >= timing.file_bytes {
+                    self.end_file(reading, None, answers)?;
                 }
             }
-            if !reading.unsettled.is_empty() {
+            if reading
+                .turn
+                .is_some_and(|it| it.elapsed() >= timing.busy_round_every)
+            {
                 self.end_turn(reading, answers).await?;
             }
         }
         Ok(())
-    }
-
-    /// Stores a file that is not the round's last one.
-    async fn end_file(
-        &mut self,
-        reading: &mut Reading<'a>,
-        answers: &Answers,
-    ) -> Result<(), Error> {
-        let pending = std::mem::take(&mut reading.pending);
-        reading.bytes += pending.bytes;
-        reading.unsettled.extend(pending.after.keys());
-        self.store(pending, None, answers).await
     }
 
     /// Stores and settles all that was read. Other archives get the permit meanwhile, so that a long
@@ -279,93 +272,79 @@ impl<'a> Writer<'a> {
         answers: &Answers,
     ) -> Result<(), Error> {
         if !reading.pending.after.is_empty() {
-            self.end_file(reading, answers).await?;
+            self.end_file(reading, None, answers)?;
         }
-        reading.permit = None;
+        self.store(reading, 0).await?;
+        (reading.permit, reading.turn) = (None, None);
         let sources = std::mem::take(&mut reading.unsettled);
         self.settle(sources.into_iter().collect()).await;
         reading.permit = self.admin.shared.rounds.acquire().await.ok();
         Ok(())
     }
 
-    /// A source that has settled changes which this writer has not seen in the store.
-    fn lacks_settled(&self, answers: &Answers) -> Option<u32> {
-        let lacks = |(source, it): &(&u32, &Bounds)| {
-            *self.stored.get(source).unwrap_or(&it.start) < it.settled
-        };
-        answers.bounds.iter().find(lacks).map(|(source, _)| *source)
-    }
-
-    /// Reads the newest change files, until it has seen all that the shards have settled.
-    async fn find_stored(&mut self, answers: &Answers) -> Result<(), Error> {
-        let Timeline { copies, newest, .. } = Timeline::read(&self.folder).await?;
-        let recent = copies.complete.last().map_or(0, |(_, it)| it.first_change);
-        let (mut number, mut damage) = (self.number.unwrap_or_default(), None);
-        for first in [recent, 0] {
-            let files = self.folder.change_files(first).await?;
-            number = files
-                .last()
-                .map_or(number, |(name, _)| name.number.max(number));
-            // The number must be known before the positions, in case this future is dropped.
-            self.number = Some(number);
-            if let Some(header) = &newest {
-                self.learn(header);
-            }
-            for (name, _) in files.iter().rev() {
-                match self.folder.read_header(name).await {
-                    Ok(header) => self.learn(&header),
-                    Err(error) if error.is_damage() => damage = Some(error),
-                    Err(error) => return Err(error.into()),
-                }
-                if self.lacks_settled(answers).is_none() {
-                    return Ok(());
-                }
-            }
-        }
-        match (self.lacks_settled(answers), damage) {
-            (None, _) => Ok(()),
-            (Some(_), Some(damage)) => Err(Error::Broken(damage.to_string())),
-            (Some(shard), None) => Err(Error::Broken(format!(
-                "the backup store has lost changes of shard {shard}"
-            ))),
-        }
-    }
-
-    fn learn(&mut self, stored: &Header) {
-        stored.advance(&mut self.stored);
-        self.resolved = self.resolved.max(stored.resolved);
-    }
-
-    async fn store(
-        &mut self,
-        pending: Pending,
+    /// Begins to encode the pending changes, as the file that follows those under way.
+    fn end_file(
+        &self,
+        reading: &mut Reading<'a>,
         resolved: Option<Timestamp>,
         answers: &Answers,
     ) -> Result<(), Error> {
-        let id = self.folder.id;
-        let entry = shards::current(self.admin, id.table)?;
-        let mut after = self.stored.clone();
+        let entry = shards::current(self.admin, self.folder.id.table)?;
+        let pending = std::mem::take(&mut reading.pending);
+        reading.bytes += pending.bytes;
+        reading.unsettled.extend(pending.after.keys());
+        reading.turn.get_or_insert_with(Instant::now);
+        let before = reading
+            .packing
+            .back()
+            .map_or(&self.stored, |it| &it.after)
+            .clone();
+        let mut after = before.clone();
         after.extend(&pending.after);
         let resolved = resolved.max(self.resolved);
         let header = Header {
             table: Definition::of(&entry.value),
-            before: self.stored.clone(),
+            before,
             after: after.clone(),
             resolved,
             origin: answers.origin(),
         };
-        if mutant!(SettleBeforeUpload) {
-            self.stored = after.clone();
-            self.settle(pending.after.into_keys().collect()).await;
+        let folder = self.folder.clone();
+        let file = tokio::spawn(async move { folder.pack_changes(header, pending.lines).await });
+        reading.packing.push_back(Packing {
+            file,
+            after,
+            resolved,
+        });
+        Ok(())
+    }
+
+    /// Stores the oldest files, until only `left` are under way. An error ends the round, which drops
+    /// all later files.
+    async fn store(&mut self, reading: &mut Reading<'a>, left: usize) -> Result<(), Error> {
+        if mutant!(FilesStoredOutOfOrder) {
+            reading.packing.make_contiguous().reverse();
         }
-        // A write that fails may still store its file, so the next round must look again.
-        let number = self.number.take().unwrap_or_default() + 1;
-        let name = self
-            .folder
-            .write_changes(number, header, pending.lines)
-            .await?;
-        self.guard.known.insert(name);
-        (self.stored, self.number, self.resolved) = (after, Some(number), resolved);
+        while reading.packing.len() > left
+            && let Some(Packing {
+                file,
+                after,
+                resolved,
+            }) = reading.packing.pop_front()
+        {
+            let file = file
+                .await
+                .map_err(|error| Error::Delayed(error.to_string()))??;
+            if mutant!(SettleBeforeUpload) {
+                self.stored = after.clone();
+                self.settle(after.keys().copied().collect()).await;
+            }
+            // A write that fails may still store its file, so the next round must look again.
+            let number = self.number.take().unwrap_or_default() + 1;
+            let name = self.folder.store_changes(number, file).await?;
+            self.guard.known.insert(name);
+            (self.stored, self.number, self.resolved) = (after, Some(number), resolved);
+        }
         Ok(())
     }
 

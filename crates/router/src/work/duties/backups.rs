@@ -1,18 +1,15 @@
-//! Runs one task for each archive and each restore of this router's tables, and collects their
-//! garbage in the backup store. The module [`backups`](crate::work::backups) does the work.
+//! Runs one task for each archive and each restore of this router's tables. The module
+//! [`backups`](crate::work::backups) does the work.
 
 use std::sync::Arc;
 
-use backup::Retention;
 use environment::Duties;
-use model::{ArchiveId, LoadFrom, Table, TableState};
+use model::{LoadFrom, Table, TableState};
 use tokio::time::sleep;
-use tracing::warn;
 
 use crate::core::admin::Admin;
-use crate::core::background::reporter::Topic;
 use crate::core::background::share;
-use crate::work::backups::{self, Error, archiver, deletion, load};
+use crate::work::backups::{self, archiver, deletion, load};
 use crate::work::jobs::import;
 
 /// Work for a table.
@@ -94,70 +91,4 @@ async fn work(admin: &Admin, table: &Table, duty: Duty) {
             None => {}
         },
     }
-}
-
-/// Collects the garbage of this router's tables from time to time. Runs until it is dropped.
-pub(super) async fn collect(admin: &Admin) {
-    if admin.options.backup_store.is_none() {
-        return std::future::pending().await;
-    }
-    let timing = &admin.options.timing.backups;
-    // The first pause is short, because routers may restart more often than they collect.
-    sleep(timing.round_every).await;
-    let mut reporters = Vec::new();
-    loop {
-        let failures = collect_all(admin).await.unwrap_or_else(|error| {
-            warn!(%error, "can't collect the garbage in the backup store now");
-            Vec::new()
-        });
-        let report = |(id, error): (ArchiveId, backup::Error)| {
-            warn!(archive = %id, %error, "can't collect the garbage of an archive");
-            let reporter = admin.reports.on_backups(id.table, Topic::Collection);
-            reporter.trouble(Some(format!("its old files stay: {error}")));
-            reporter
-        };
-        // A passing failure of the store should not be reported for long.
-        let may_pass = failures.iter().any(|(_, error)| !error.is_damage());
-        reporters.clear();
-        reporters.extend(failures.into_iter().map(report));
-        sleep(timing.collect_every / if may_pass { 6 } else { 1 }).await;
-    }
-}
-
-/// Returns the archives that have failed.
-async fn collect_all(admin: &Admin) -> Result<Vec<(ArchiveId, backup::Error)>, Error> {
-    let (repository, cluster) = (backups::repository(admin)?, backups::own_cluster(admin)?);
-    let archives = repository
-        .archives(|of, table| {
-            (of == cluster || mutant!(GcOfAllClusters))
-                && share::owns(admin, &share::of_table(table))
-        })
-        .await?;
-    let mut failures = Vec::new();
-    if archives.is_empty() || !admin.directory.snapshot().complete {
-        return Ok(failures);
-    }
-    // All clocks of a cluster can be wrong together.
-    let mut now_millis = repository
-        .now_millis(cluster)
-        .await?
-        .min(admin.now_millis());
-    if mutant!(GcByOwnClock) {
-        now_millis = admin.now_millis();
-    }
-    let day_millis = admin.options.timing.backups.day.as_millis() as u64;
-    for id in archives {
-        let table = admin.directory.snapshot().by_id(id.table).cloned();
-        let archive = table.and_then(|it| it.value.features.backups.archive(id.number));
-        let days = archive.map(|it| it.recovery_days.unwrap_or(backup::MAX_RECOVERY_DAYS));
-        let retention = Retention {
-            now_millis,
-            day_millis,
-            days,
-        };
-        if let Err(error) = backup::collect(&repository.folder(id), retention).await {
-            failures.push((id, error));
-        }
-    }
-    Ok(failures)
 }

@@ -1,5 +1,7 @@
 //! Backups and restores, with a backup store in memory.
 
+mod large;
+mod schedules;
 mod shares;
 
 use std::collections::BTreeSet;
@@ -256,6 +258,16 @@ async fn a_table_is_restored_to_its_past_also_after_its_deletion() {
     things.put("g=2 l=2 p=a s=a").await;
     assert_eq!(
         things.restored(at(&first), "first").await,
+        ["g=1 l=1 p=a s=a"]
+    );
+    let described = things.call("DescribeContinuousBackups", json!({})).await;
+    let recovery = &described["ContinuousBackupsDescription"]["PointInTimeRecoveryDescription"];
+    let second = recovery["EarliestRestorableDateTime"]
+        .as_f64()
+        .unwrap()
+        .floor();
+    assert_eq!(
+        things.restored(at(&json!(second)), "earliest").await,
         ["g=1 l=1 p=a s=a"]
     );
     for time in [1, now_millis() / 1000 + 3600] {
@@ -589,7 +601,7 @@ async fn archives_follow_two_generations_of_splits_in_one_round() {
     assert_eq!(archives.len(), 2, "no archive has begun again");
     for folder in archives.into_iter().map(|id| repository.folder(id)) {
         for (name, _) in folder.change_files(0).await.unwrap() {
-            let (header, changes) = folder.read_changes(&name.to_string()).await.unwrap();
+            let (header, changes) = folder.read_changes(&name).await.unwrap();
             assert!(
                 changes
                     .iter()

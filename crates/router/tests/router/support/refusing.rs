@@ -19,6 +19,8 @@ pub struct Refusing {
     refused: AtomicUsize,
     /// A part of the paths that it does not write.
     unwritable: Mutex<Option<&'static str>>,
+    /// How often an `archive.json` was read.
+    pub read_archives: AtomicUsize,
 }
 
 impl Refusing {
@@ -29,6 +31,7 @@ impl Refusing {
             allowed: usize::MAX.into(),
             refused: 0.into(),
             unwritable: Mutex::default(),
+            read_archives: 0.into(),
         })
     }
 
@@ -82,6 +85,8 @@ impl Store for Refusing {
 
     async fn get(&self, path: &str, range: Range<u64>) -> Result<Option<Bytes>, StoreError> {
         self.admit()?;
+        self.read_archives
+            .fetch_add(path.ends_with("archive.json").into(), Ordering::SeqCst);
         self.files.get(path, range).await
     }
 

@@ -1,0 +1,78 @@
+//! Asks for the backups and histories that a restore chooses from, and for few others.
+
+use std::collections::BTreeSet;
+
+use serde_json::json;
+
+use super::{Args, choice};
+use crate::commands::Context;
+use crate::commands::backup::catalog::{self, Backup, Status};
+use crate::failure::Failure;
+
+/// A backup's name or ARN may be of any cluster. A table's name means this cluster.
+pub(super) async fn find(
+    args: &Args,
+    tables: &[String],
+    context: &Context,
+) -> Result<Vec<Backup>, Failure> {
+    let own = context.client.backup_cluster().await?;
+    let wanted = args.from_cluster.as_deref();
+    let check =
+        |all: &[Backup]| choice::check_cluster(all, wanted, &own, args.all).map_err(Failure::usage);
+    let mut backups = match &args.backup {
+        _ if args.all => catalog::newest(context, &[], 2).await?,
+        Some(name) => catalog::with_name(context, name, tables).await?,
+        None => catalog::stored(context, tables, json!({ "BackupType": "SYSTEM" })).await?,
+    };
+    if args.all {
+        check(&backups)?;
+    } else if wanted.is_none() && args.backup.is_some() {
+        return Ok(backups);
+    } else if wanted.is_some() && check(&backups).is_err() {
+        check(&catalog::newest(context, &[], 2).await?)?;
+    }
+    let cluster = wanted.unwrap_or(&own);
+    backups.retain(|it| it.cluster == cluster);
+    match &args.backup {
+        Some(name) if args.all => add_older(&mut backups, name, cluster, context).await?,
+        None if cluster == own => backups.extend(catalog::written(context, &own, tables).await?),
+        _ => {}
+    }
+    Ok(backups)
+}
+
+/// Looks further back for the tables whose newest backups have another name, or can't be restored.
+async fn add_older(
+    backups: &mut Vec<Backup>,
+    name: &str,
+    cluster: &str,
+    context: &Context,
+) -> Result<(), Failure> {
+    let mut tables: BTreeSet<_> = backups.iter().map(|it| it.table.clone()).collect();
+    for count in [8, 64, 512, i32::MAX] {
+        // A deleted table of the same name has its own newest backups, which are older.
+        tables.retain(|table| {
+            let newest_first = backups
+                .iter()
+                .rev()
+                .filter(|it| it.table == *table && !it.continuous);
+            let newest = newest_first.clone().next().map(folder);
+            !newest_first
+                .filter(|it| Some(folder(it)) == newest)
+                .any(|it| it.status == Status::Available && it.name.as_deref() == Some(name))
+        });
+        for table in &tables {
+            let request = json!({ "BackupName": name, "NewestPerTable": count });
+            let older = catalog::stored(context, std::slice::from_ref(table), request).await?;
+            backups.extend(older.into_iter().filter(|it| it.cluster == cluster));
+        }
+        backups.sort_by(|a, b| a.arn.cmp(&b.arn));
+        backups.dedup_by(|a, b| a.arn == b.arn);
+    }
+    Ok(())
+}
+
+/// An ARN ends with a part of its table's id.
+fn folder(backup: &Backup) -> Option<&str> {
+    backup.label().rsplit('-').next()
+}

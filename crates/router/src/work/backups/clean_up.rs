@@ -1,0 +1,165 @@
+//! Removes the garbage and the expired backups of this router's tables, also of deleted ones.
+
+use std::time::Duration;
+
+use backup::{FEW_BACKUPS, Repository, Retention};
+use model::{ArchiveId, ClusterId, TableId};
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
+
+use super::record::{self, Kind};
+use super::{Error, catalog, on_demand, own_cluster, repository};
+use crate::core::admin::Admin;
+use crate::core::background::reporter::Topic;
+use crate::core::background::share;
+
+/// A backup on demand rarely has garbage. So a collection looks at this many of each table, in turn.
+const SAMPLED_BACKUPS: usize = 4;
+
+type Failures = Vec<(TableId, Error)>;
+
+/// One visit to all tables.
+struct Pass<'a> {
+    admin: &'a Admin,
+    repository: Repository,
+    now_millis: u64,
+    /// What has kept garbage. `None` if the pass only deletes expired backups.
+    collection: Option<&'a mut Failures>,
+}
+
+/// Runs until it is dropped.
+pub(crate) async fn run(admin: &Admin) {
+    if admin.options.backup_store.is_none() {
+        return std::future::pending().await;
+    }
+    let timing = &admin.options.timing.backups;
+    // The first pause is short, because routers may restart more often than they collect.
+    let mut collects_at = Instant::now() + timing.round_every;
+    let (mut kept, mut reporters) = (Failures::new(), Vec::new());
+    loop {
+        let every = share::policy(admin)
+            .every_millis
+            .map_or(Duration::MAX, Duration::from_millis);
+        sleep(every.min(collects_at.saturating_duration_since(Instant::now()))).await;
+        let collects = Instant::now() >= collects_at;
+        kept.retain(|_| !collects);
+        let others = visit_all(admin, collects.then_some(&mut kept))
+            .await
+            .unwrap_or_else(|error| {
+                warn!(%error, "can't collect the garbage in the backup store now");
+                Vec::new()
+            });
+        let report = |(table, error): &(TableId, Error)| {
+            let reporter = admin.reports.on_backups(*table, Topic::Collection);
+            reporter.trouble(Some(format!("its old files stay: {error}")));
+            reporter
+        };
+        reporters.clear();
+        reporters.extend(kept.iter().chain(&others).map(report));
+        if collects {
+            // A passing failure of the store should not be reported for long.
+            let lasts = |it: &(_, Error)| matches!(&it.1, Error::Archive(it) if it.is_damage());
+            let may_pass = !kept.iter().chain(&others).all(lasts);
+            collects_at = Instant::now() + timing.collect_every / if may_pass { 6 } else { 1 };
+        }
+    }
+}
+
+async fn visit_all(admin: &Admin, collection: Option<&mut Failures>) -> Result<Failures, Error> {
+    let (repository, cluster) = (repository(admin)?, own_cluster(admin)?);
+    let (mut tables, mut failures) = (repository.tables().await?, Vec::new());
+    tables.retain(|&(of, table)| {
+        (of == cluster || mutant!(GcOfAllClusters)) && share::owns(admin, &share::of_table(table))
+    });
+    if tables.is_empty() || !admin.directory.snapshot().complete {
+        return Ok(failures);
+    }
+    // All clocks of a cluster can be wrong together.
+    let mut now_millis = repository
+        .now_millis(cluster)
+        .await?
+        .min(admin.now_millis());
+    if mutant!(GcByOwnClock) {
+        now_millis = admin.now_millis();
+    }
+    let mut pass = Pass {
+        admin,
+        repository,
+        now_millis,
+        collection,
+    };
+    for table in tables {
+        if let Err(error) = pass.visit(table).await {
+            warn!(table = %table.1, %error, "can't clean up the backups of a table");
+            failures.push((table.1, error));
+        }
+    }
+    Ok(failures)
+}
+
+impl Pass<'_> {
+    async fn visit(&mut self, table: (ClusterId, TableId)) -> Result<(), Error> {
+        let archives = self.repository.archives_from(table, 0, usize::MAX).await?;
+        let (histories, backups): (Vec<ArchiveId>, Vec<_>) = archives
+            .iter()
+            .partition(|it| record::is_continuous(it.number));
+        let interval = self.admin.options.timing.backups.collect_every.as_millis() as u64;
+        let first = (self.now_millis / interval.max(1)) as usize * SAMPLED_BACKUPS;
+        let (earlier, later) = backups.split_at(first % backups.len().max(1));
+        let sample = later.iter().chain(earlier).take(SAMPLED_BACKUPS);
+        for id in histories.iter().chain(sample) {
+            self.collect(*id).await;
+        }
+        let scheduled = backups
+            .iter()
+            .filter(|it| Kind::of(it.number) == Kind::Scheduled)
+            .count();
+        // A folder without archives has only its index left.
+        if scheduled > 1 || backups.len() > FEW_BACKUPS || archives.is_empty() {
+            self.expire(table, &backups).await?;
+        }
+        Ok(())
+    }
+
+    async fn collect(&mut self, id: ArchiveId) {
+        let Some(failures) = &mut self.collection else {
+            return;
+        };
+        let table = self.admin.directory.snapshot().by_id(id.table).cloned();
+        let archive = table.and_then(|it| it.value.features.backups.archive(id.number));
+        let retention = Retention {
+            now_millis: self.now_millis,
+            day_millis: self.admin.options.timing.backups.day.as_millis() as u64,
+            days: archive.map(|it| it.recovery_days.unwrap_or(backup::MAX_RECOVERY_DAYS)),
+        };
+        if let Err(error) = backup::collect(&self.repository.folder(id), retention).await {
+            warn!(archive = %id, %error, "can't collect the garbage of an archive");
+            failures.push((id.table, error.into()));
+        }
+    }
+
+    async fn expire(
+        &self,
+        table: (ClusterId, TableId),
+        backups: &[ArchiveId],
+    ) -> Result<(), Error> {
+        let admin = self.admin;
+        let repository = self
+            .repository
+            .clone()
+            .in_background(&admin.options.environment.scheduler);
+        let summaries = repository.summaries(table, backups).await?;
+        for folder in backup::expired(&repository, backups, &summaries, self.now_millis).await? {
+            // The cluster may have left this folder to a copy of itself meanwhile.
+            if own_cluster(admin)? == table.0
+                && !catalog::is_written(admin, folder.id)?
+                && on_demand::restored_to(admin, folder.id).is_none()
+            {
+                folder.withdraw().await?;
+                folder.purge().await?;
+                info!(archive = %folder.id, "deleted a scheduled backup that has expired");
+            }
+        }
+        Ok(())
+    }
+}

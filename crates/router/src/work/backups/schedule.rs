@@ -1,0 +1,210 @@
+//! Gives every table the backups of the cluster's [policy](BackupPolicy).
+//!
+//! Time is cut into *slots*. All tables that lack a backup of the present slot get one together, so
+//! that transactions stay whole. The backup store has the only state: each backup records its slot. If
+//! two routers run the schedule for a moment, a table gets one backup too many.
+
+mod standing;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ::dynamodb::time::utc;
+use backup::Scheduled;
+use environment::join_all;
+use futures::future::join;
+use model::{Level, Table, TableId};
+use tokio::time::{Instant, sleep};
+
+use self::standing::{Last, Standing};
+use super::record::Kind;
+use super::{Error, continuous, on_demand, own_cluster, repository};
+use crate::core::admin::Admin;
+use crate::core::background::backoff::Backoff;
+use crate::core::background::protection::{BackupPolicy, is_covered};
+use crate::core::background::shards::soon;
+use crate::core::background::share;
+use crate::core::directory::TableEntry;
+
+/// How many tables are handled at a time.
+const AT_ONCE: usize = 16;
+/// The search for a table's last complete backup ends after so many others.
+const MOST_FAILED: usize = 64;
+
+/// Runs until it is dropped.
+pub(crate) async fn run(admin: &Admin) {
+    join(turn_on_recovery(admin), back_up(admin)).await;
+    std::future::pending::<()>().await;
+}
+
+/// The tables that the policy covers, or none while another router runs the schedule.
+fn covered(admin: &Admin) -> Vec<Arc<TableEntry>> {
+    let is_owner = share::owns(admin, &share::of_schedule());
+    let snapshot = admin.directory.snapshot();
+    let tables = snapshot
+        .tables()
+        .filter(|it| is_owner && snapshot.complete && is_covered(&it.value));
+    tables.cloned().collect()
+}
+
+/// Older routers don't note that recovery was turned off, and delete no table during a backup.
+async fn check_level(admin: &Admin) -> Result<(), Error> {
+    Ok(admin.check_level(Level::FORMAT_5, soon()).await?)
+}
+
+async fn turn_on_recovery(admin: &Admin) {
+    let (policy, timing) = (admin.options.backup_policy, &admin.options.timing.backups);
+    let Some(days) = policy.recovery_days else {
+        return;
+    };
+    let pauses = || Backoff::between((timing.check_every, timing.round_every));
+    let (mut waits, mut backoff) = (admin.reports.waits(), pauses());
+    loop {
+        backoff.pause().await;
+        let (mut tables, mut failures) = (covered(admin), Vec::new());
+        tables.retain(|it| policy.missing_recovery(&it.value).is_some());
+        for some in tables.chunks(AT_ONCE) {
+            let level = check_level(admin).await;
+            let results = join_all(some.iter().map(|it| async {
+                level.clone()?;
+                continuous::turn_on_by_default(admin, it, days).await
+            }));
+            for (result, entry) in results.await.into_iter().zip(some) {
+                let work = format!("Point-in-time recovery of table {}", entry.value.name);
+                failures.extend(result.err().map(|error| (work, error.to_string())));
+            }
+        }
+        if failures.is_empty() {
+            backoff = pauses();
+        }
+        waits.set(failures);
+    }
+}
+
+async fn back_up(admin: &Admin) {
+    let (policy, timing) = (admin.options.backup_policy, &admin.options.timing.backups);
+    let Some(every) = policy.every_millis else {
+        return;
+    };
+    let (mut waits, mut standings) = (admin.reports.waits(), BTreeMap::new());
+    loop {
+        sleep(timing.check_every).await;
+        let entries = covered(admin);
+        let tables: Vec<_> = entries.iter().map(|it| &it.value).collect();
+        standings = review(admin, &tables, standings).await;
+        let times = standings
+            .iter()
+            .filter_map(|(id, it)| Some((*id, it.backed_up()?)));
+        *admin.reports.backed_up.lock() = times.collect();
+        let (slot, now) = (admin.now_millis() / every.max(1) * every, Instant::now());
+        let mut due = tables.clone();
+        due.retain(|table| {
+            let mut running = table.features.backups.on_demand().map(|it| it.id);
+            let running = running.find(|it| Kind::of(*it) == Kind::Scheduled);
+            standings
+                .get_mut(&table.id)
+                .is_some_and(|it| it.begins(slot, running, now, timing.check_every))
+        });
+        let failures = begin(admin, &due, policy, slot).await;
+        let failures =
+            failures.unwrap_or_else(|error| due.iter().map(|it| (it.id, error.clone())).collect());
+        let mut failures = BTreeMap::from_iter(failures);
+        for table in due {
+            standings.entry(table.id).or_default().failure =
+                failures.remove(&table.id).map(|it| it.to_string());
+        }
+        waits.set(tables.iter().filter_map(|table| {
+            let failure = standings.get(&table.id)?.failure.clone()?;
+            Some((
+                format!("The scheduled backup of table {}", table.name),
+                failure,
+            ))
+        }));
+    }
+}
+
+/// Looks into the store for the tables whose archives have changed, and from time to time for all.
+async fn review(
+    admin: &Admin,
+    tables: &[&Table],
+    mut known: BTreeMap<TableId, Standing>,
+) -> BTreeMap<TableId, Standing> {
+    let (timing, mut standings) = (&admin.options.timing.backups, BTreeMap::new());
+    for some in tables.chunks(AT_ONCE) {
+        let mut looks = Vec::new();
+        for &table in some {
+            let (mut standing, version) = (
+                known.remove(&table.id).unwrap_or_default(),
+                table.features.version,
+            );
+            looks.push(async move {
+                if standing.is_outdated(version, Instant::now()) {
+                    let found = last_backup(admin, table.id)
+                        .await
+                        .map_err(|it| it.to_string());
+                    standing.note(found, version, Instant::now() + timing.collect_every);
+                }
+                (table.id, standing)
+            });
+        }
+        standings.extend(join_all(looks).await);
+    }
+    standings
+}
+
+async fn last_backup(admin: &Admin, table: TableId) -> Result<Option<Last>, Error> {
+    let (repository, table) = (repository(admin)?, (own_cluster(admin)?, table));
+    let every = admin.options.backup_policy.every_millis.unwrap_or_default();
+    let recent = admin.now_millis().saturating_sub(every.saturating_mul(3));
+    for first in [recent, 0] {
+        let mut ids = repository.archives_from(table, first, usize::MAX).await?;
+        ids.retain(|it| Kind::of(it.number) == Kind::Scheduled);
+        for id in ids.into_iter().rev().take(MOST_FAILED) {
+            let folder = repository.folder(id);
+            let info = match folder.info().await {
+                Err(error) if error.is_damage() => None,
+                info => info?,
+            };
+            if let Some((scheduled, time)) = info.and_then(|it| it.scheduled.zip(it.time))
+                && !folder.copies().await?.complete.is_empty()
+            {
+                return Ok(Some(Last {
+                    number: id.number,
+                    slot: scheduled.slot_millis,
+                    millis: time.millis(),
+                }));
+            }
+        }
+    }
+    Ok(None)
+}
+
+async fn begin(
+    admin: &Admin,
+    tables: &[&Table],
+    policy: BackupPolicy,
+    slot_millis: u64,
+) -> Result<Vec<(TableId, Error)>, Error> {
+    if tables.is_empty() {
+        return Ok(Vec::new());
+    }
+    check_level(admin).await?;
+    // A clock that is behind must not shorten the backup's life.
+    let stored = repository(admin)?.now_millis(own_cluster(admin)?).await?;
+    let now = admin.now_millis();
+    let expiry_millis = policy
+        .keep_millis
+        .map(|keep| now.max(stored).saturating_add(keep));
+    let time = utc(now).replace([':', '-'], "").replace('T', "-");
+    let name = format!("scheduled-{}", time.split('.').next().unwrap_or_default());
+    Ok(on_demand::create_scheduled(
+        admin,
+        tables,
+        &name,
+        Scheduled {
+            slot_millis,
+            expiry_millis,
+        },
+    )
+    .await)
+}

@@ -1,0 +1,106 @@
+//! The backups that a cluster makes by itself.
+
+use router::BackupPolicy;
+
+use super::*;
+
+/// No test sees the end of such a slot.
+const AGES: u64 = 1 << 42;
+
+impl Things {
+    /// Replaces the router by one with a policy.
+    async fn with_policy(self, store: Arc<dyn backup::Store>) -> Self {
+        self.router.router.shutdown().await;
+        let mut options = self.cluster.options();
+        options.backup_store = Some(store);
+        options.backup_policy = BackupPolicy {
+            recovery_days: Some(3),
+            every_millis: Some(AGES),
+            keep_millis: Some(AGES),
+        };
+        options.timing.backups.round_every = Duration::from_millis(500);
+        options.timing.backups.check_every = Duration::from_millis(50);
+        let router = Client::start(options).await;
+        Self { router, ..self }
+    }
+
+    async fn until_rows(&self, expected: &[(&str, u32, &str)]) {
+        eventually(&format!("the status has {expected:?}"), async || {
+            let rows = self.router.status().await.unwrap().backups;
+            let rows = rows.iter().map(|it| {
+                (
+                    &*it.table,
+                    it.recovery_days,
+                    it.trouble.split(';').next().unwrap(),
+                )
+            });
+            rows.eq(expected.iter().copied())
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_tables_get_one_backup_of_one_time_and_recovery_unless_it_was_declined() {
+    let things = Things::start("", json!({})).await;
+    things.set_recovery(false).await;
+    assert!(!things.describe().await.to_string().contains("Declined"));
+    things.create("others", "", &json!({})).await;
+    // By this store's clock, the router's is behind.
+    let store = Arc::new(backup::MemoryStore::new(|| AGES));
+    let things = things.with_policy(store.clone()).await;
+    let listed = async |things: &Things, count| {
+        let mut all = Vec::new();
+        eventually("each table has one backup", async || {
+            all = things.listed(json!({"TableName": null})).await;
+            all.retain(|it| it["BackupStatus"] == "AVAILABLE");
+            all.len() == count
+        })
+        .await;
+        all
+    };
+    let first = listed(&things, 2).await;
+    assert_eq!(
+        first[0]["BackupCreationDateTime"],
+        first[1]["BackupCreationDateTime"]
+    );
+    assert_eq!(first[0]["BackupExpiryDateTime"], (2 * AGES) as f64 / 1000.0);
+
+    let things = things.with_policy(store).await;
+    let arn = &things.listed(json!({})).await[0]["BackupArn"];
+    things
+        .call(
+            "RestoreTableFromBackup",
+            json!({"BackupArn": arn, "TargetTableName": "again"}),
+        )
+        .await;
+    things
+        .until_rows(&[("again", 3, ""), ("others", 3, ""), (TABLE, 0, "")])
+        .await;
+    let all = listed(&things, 3).await;
+    assert!(all.iter().any(|it| it["TableName"] == "again"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_that_does_not_end_is_reported_and_does_not_keep_its_table() {
+    let (things, store) = Things::with_store(|_| {}).await;
+    things.set_recovery(false).await;
+    store.refuse(Some("copies"));
+    let things = things.with_policy(store).await;
+    things
+        .until_rows(&[(
+            TABLE,
+            0,
+            "not protected, because it has no scheduled backup",
+        )])
+        .await;
+    eventually("the backup runs", async || {
+        !things.listed(json!({})).await.is_empty()
+    })
+    .await;
+    things.call("DeleteTable", json!({})).await;
+    eventually("the backup has failed", async || {
+        things.listed(json!({})).await[0]["FailureMessage"] == "its table was deleted"
+    })
+    .await;
+}
