@@ -95,7 +95,13 @@ impl Admin {
             Ok(answer) => answer,
             Err(_) => ask(Consistency::Eventual, deadline).await?,
         };
-        Ok(known.version > table.features.version)
+        if known.version <= table.features.version {
+            return Ok(false);
+        }
+        // After another change, such as that of a scheduled backup, only the caller's record is old.
+        // Its conditional write then fails, and it begins again.
+        let latest = self.directory.look_up(table.name.clone(), deadline).await?;
+        Ok(latest.is_none_or(|it| known.version > it.value.features.version))
     }
 
     /// The features of a shard, or of a descendant if it has split.
