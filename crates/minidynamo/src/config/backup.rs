@@ -38,14 +38,22 @@ pub struct Settings {
     /// Back up all tables this often, for example 24h [default: never]
     #[arg(id = "backup_every", long = "backup-every", value_name = "DURATION")]
     #[arg(env = "MINIDYNAMO_BACKUP_EVERY", hide_env = true)]
-    #[arg(value_parser = duration::parse_positive)]
-    #[serde(with = "duration::text", skip_serializing_if = "Option::is_none")]
+    #[arg(value_parser = parse_period)]
+    #[serde(serialize_with = "duration::text::serialize")]
+    #[serde(
+        deserialize_with = "read_period",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub every: Option<Duration>,
     /// Delete these backups after this time, for example 30d [default: never]
     #[arg(id = "backup_keep", long = "backup-keep", value_name = "DURATION")]
     #[arg(env = "MINIDYNAMO_BACKUP_KEEP", hide_env = true)]
-    #[arg(value_parser = duration::parse_positive)]
-    #[serde(with = "duration::text", skip_serializing_if = "Option::is_none")]
+    #[arg(value_parser = parse_period)]
+    #[serde(serialize_with = "duration::text::serialize")]
+    #[serde(
+        deserialize_with = "read_period",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub keep: Option<Duration>,
     /// Buckets that clients may export to and import from, with commas: NAME of an S3 bucket,
     /// NAME=file:///DIR or NAME=s3://BUCKET/PREFIX [default: none]
@@ -58,6 +66,19 @@ pub struct Settings {
     )]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub export_buckets: Option<Vec<String>>,
+}
+
+/// Elsewhere a bare number means seconds. Here that would delete backups that were meant to last days.
+fn parse_period(text: &str) -> Result<Duration, String> {
+    if !text.ends_with(|it: char| it.is_ascii_alphabetic()) {
+        return Err("it needs a unit, as in 24h or 30d".to_owned());
+    }
+    duration::parse(text)
+}
+
+fn read_period<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
+    let period = parse_period(&String::deserialize(from)?);
+    period.map(Some).map_err(serde::de::Error::custom)
 }
 
 /// The stores that the settings name.
@@ -182,11 +203,12 @@ mod tests {
             policy("every = '24h'\nkeep = '1d'").unwrap().keep_millis,
             Some(86_400_000)
         );
+        assert!(toml::from_str::<Settings>("keep = '30'").is_err());
         for (text, said) in [
             ("recovery_days = 0", "1 to 35"),
             ("recovery_days = 36", "1 to 35"),
             ("keep = '7d'", "needs --backup-every"),
-            ("every = '2h'\nkeep = '30'", "is 30s, below"),
+            ("every = '2h'\nkeep = '30s'", "is 30s, below"),
             ("every = '1ms'", "from 1s"),
             ("every = '1h'\nkeep = '999999999999d'", "to 36500d"),
         ] {

@@ -57,7 +57,7 @@ async fn turn_on_recovery(admin: &Admin) {
     let Some(days) = policy.recovery_days else {
         return;
     };
-    let pauses = || Backoff::between((timing.check_every, timing.round_every));
+    let pauses = || Backoff::between((timing.check_every, 4 * timing.check_every));
     let (mut waits, mut backoff) = (admin.reports.waits(), pauses());
     loop {
         backoff.pause().await;
