@@ -1,12 +1,43 @@
 # Alerting rules for Prometheus. List this file under `rule_files`, and name the scrape job `minidynamo`.
 #
+# The labels `cluster` and `namespace` tell clusters apart, so every aggregation keeps them. One cluster needs neither.
+# A sum of no series is absent, and `or 0 * …` makes it 0.
+#
 # docs/reference/alerts.md is generated from this file, so keep each value on one line.
+# Each alert has a case in deploy/tests/alerts.yml.
 groups:
   - name: minidynamo
     rules:
+      - alert: MinidynamoAbsent
+        expr: group by (cluster, namespace) (last_over_time(up{job="minidynamo"}[1d])) unless group by (cluster, namespace) (up{job="minidynamo"}) or absent(up{job="minidynamo"})
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: A cluster has no targets
+          description: "Check the servers, and how Prometheus discovers them. If you have removed the cluster or changed its labels, silence its alerts for a day."
+          manual: docs/operating/monitoring.md#metrics-and-alerts
+
+      - alert: MinidynamoNoRouter
+        expr: group by (cluster, namespace) (last_over_time(minidynamo_shards[1d]) or up{job="minidynamo"} == 0) unless group by (cluster, namespace) (minidynamo_shards and ignoring (part) minidynamo_ready == 1)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: No router is ready
+          description: "Start the servers or routers. If they run, `/health/ready` on their admin port has the reason."
+
+      - alert: MinidynamoClustersMixed
+        expr: sum by (cluster, namespace) (minidynamo_replicas{state="leader"}) >= 2 * min by (cluster, namespace) (minidynamo_shards > 0)
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: Several clusters have the same labels
+          description: "One could hide an outage of another. Give each its own label `cluster`, and scrape each process only once."
+          manual: docs/operating/monitoring.md#metrics-and-alerts
+
       - alert: MinidynamoProcessDown
         expr: up{job="minidynamo"} == 0
         for: 1m
+        labels: {severity: warning}
         annotations:
           summary: A process is down
           description: "Start it, or replace it. The last line of its log is the reason."
@@ -15,64 +46,82 @@ groups:
       - alert: MinidynamoNotReady
         expr: minidynamo_ready == 0
         for: 2m
+        labels: {severity: warning}
         annotations:
           summary: A process is not ready
           description: "`/health/ready` on its admin port has the reason."
 
+      - alert: MinidynamoNotServing
+        expr: minidynamo_serving == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A router can't serve
+          description: "`/health/serving` on its admin port has the reason. Check its network, and start the data nodes that are down."
+          manual: docs/operating/monitoring.md#health-checks
+
       - alert: MinidynamoProblem
         expr: minidynamo_problem == 1
         for: 10m
+        labels: {severity: warning}
         annotations:
           summary: A process has a problem
           description: "`/health/ready` on its admin port has the reason. In `sync`, a table may have failed."
 
       - alert: MinidynamoShardsUnavailable
-        expr: max(minidynamo_shards) > sum(minidynamo_replicas{state="leader"})
+        expr: max by (cluster, namespace) (minidynamo_shards) > (sum by (cluster, namespace) (minidynamo_replicas{state="leader"}) or 0 * max by (cluster, namespace) (minidynamo_shards))
         for: 1m
+        labels: {severity: critical}
         annotations:
           summary: Shards can't serve
           description: "`minidynamo status` names the shards. Start the data nodes that are down."
 
       - alert: MinidynamoReplicasMissing
-        expr: max(minidynamo_expected_replicas) > sum(minidynamo_replicas{state!="stopped"})
+        expr: max by (cluster, namespace) (minidynamo_expected_replicas) > (sum by (cluster, namespace) (minidynamo_replicas{state!="stopped"}) or 0 * max by (cluster, namespace) (minidynamo_expected_replicas))
         for: 30m
+        labels: {severity: warning}
         annotations:
           summary: Replicas are missing
           description: "Start or replace the data nodes that are down. `minidynamo describe-table` shows why a replica has stopped."
 
       - alert: MinidynamoReplacementStuck
-        expr: max(minidynamo_moving_shards) > 0
+        expr: max by (cluster, namespace) (minidynamo_moving_shards) > 0
         for: 2h
+        labels: {severity: warning}
         annotations:
           summary: The replacement of a replica is stuck
           description: "Look for `can't send a snapshot` in the logs of the data nodes."
 
       - alert: MinidynamoShardsTooLarge
-        expr: max(minidynamo_oversized_shards) > 0
+        expr: max by (cluster, namespace) (minidynamo_oversized_shards) > 0
         for: 1h
+        labels: {severity: warning}
         annotations:
           summary: Shards are too large
           description: "`minidynamo status` says why they can't split."
           manual: docs/operating/troubleshooting.md#a-shard-that-cant-split
 
       - alert: MinidynamoNoLeaderOrQuorum
-        expr: sum(rate(minidynamo_requests_total{outcome=~"NO_.*"}[5m])) > 0
+        expr: sum by (cluster, namespace) (rate(minidynamo_requests_total{outcome=~"NO_.*"}[5m])) > 0
         for: 5m
+        labels: {severity: critical}
         annotations:
           summary: Requests find no leader or quorum
           description: "Start the data nodes that `minidynamo status` shows as down. If all shards have leaders, look for frequent elections."
 
       - alert: MinidynamoOverloaded
-        expr: sum(rate(minidynamo_requests_total{outcome="OVERLOADED"}[5m])) > 0
+        expr: sum by (cluster, namespace) (rate(minidynamo_requests_total{outcome="OVERLOADED"}[5m])) > 0
         for: 10m
+        labels: {severity: critical}
         annotations:
           summary: The cluster is overloaded
           description: "If `minidynamo_backlog_bytes` is high, the disks are too slow. Otherwise add data nodes, or check the routers' `--request-memory`."
           manual: docs/operating/sizing.md#memory-of-a-router
 
       - alert: MinidynamoSlowPuts
-        expr: histogram_quantile(0.99, sum by (le) (rate(minidynamo_request_seconds_bucket{operation="put"}[5m]))) > 0.5
+        expr: histogram_quantile(0.99, sum by (cluster, namespace, le) (rate(minidynamo_request_seconds_bucket{operation="put"}[5m]))) > 0.5
         for: 10m
+        labels: {severity: warning}
         annotations:
           summary: Puts are slow
           description: "Look at `minidynamo_backlog_bytes`, `minidynamo_follower_lag_entries` and the CPU of the data nodes."
@@ -80,13 +129,24 @@ groups:
       - alert: MinidynamoDiskNearlyFull
         expr: minidynamo_disk_free_bytes / minidynamo_disk_size_bytes < 0.1
         for: 10m
+        labels: {severity: warning}
         annotations:
           summary: A disk is nearly full
           description: "Delete data, or add disk space or data nodes."
           manual: docs/operating/troubleshooting.md#full-disks
 
+      - alert: MinidynamoDiskFull
+        expr: sum by (cluster, namespace) (rate(minidynamo_requests_total{outcome="STORAGE_FULL"}[5m])) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A full disk refuses writes
+          description: "`minidynamo status` names the node. Delete data, or add disk space."
+          manual: docs/operating/troubleshooting.md#full-disks
+
       - alert: MinidynamoDamageFound
         expr: increase(minidynamo_store_findings_total[1h]) > 0
+        labels: {severity: warning}
         annotations:
           summary: A damaged file was found
           description: "The cluster repairs it, unless `minidynamo status` says that no sound copy runs. Check the disk, and replace it if this repeats."
@@ -95,6 +155,7 @@ groups:
       - alert: MinidynamoDamageStays
         expr: minidynamo_store_damaged_files > 0
         for: 30m
+        labels: {severity: critical}
         annotations:
           summary: A damaged file is not repaired
           description: "`minidynamo status` names the file and its replicas."
@@ -102,6 +163,7 @@ groups:
 
       - alert: MinidynamoWrongContent
         expr: minidynamo_wrong_replicas > 0 or increase(minidynamo_content_findings_total[1h]) > 0
+        labels: {severity: critical}
         annotations:
           summary: A replica has failed the check of its content
           description: "The cluster replaces it if another replica passes. `minidynamo status` says whether it still serves. Make a new backup afterwards."
@@ -110,6 +172,7 @@ groups:
       - alert: MinidynamoFilesUnchecked
         expr: time() - (minidynamo_store_checked_timestamp_seconds > 0) > 15 * 86400
         for: 1h
+        labels: {severity: info}
         annotations:
           summary: Files were not checked for 15 days
           description: "Look at the node's log, and at its `--check-files-every`."
@@ -117,6 +180,7 @@ groups:
       - alert: MinidynamoFilesNeverChecked
         expr: minidynamo_store_checked_timestamp_seconds == 0
         for: 8d
+        labels: {severity: info}
         annotations:
           summary: Files were never checked
           description: "Look at the node's log, and at its `--check-files-every`. The first check after an upgrade can take four days."
@@ -124,6 +188,7 @@ groups:
       - alert: MinidynamoDiskTooSlow
         expr: minidynamo_backlog_bytes > 50e6
         for: 5m
+        labels: {severity: warning}
         annotations:
           summary: A disk is too slow
           description: "Find out what else uses the disk, or replace it. When the backlog reaches `--backlog-memory`, the node refuses writes."
@@ -131,6 +196,7 @@ groups:
       - alert: MinidynamoDiskIsTheLimit
         expr: minidynamo_disk_limit == 1
         for: 30m
+        labels: {severity: info}
         annotations:
           summary: A disk limits a node's speed
           description: "`minidynamo status` names the cause. A bulk load may reach the limit without harm."
@@ -139,6 +205,7 @@ groups:
       - alert: MinidynamoFollowerBehind
         expr: minidynamo_follower_lag_entries > 10000
         for: 10m
+        labels: {severity: warning}
         annotations:
           summary: A replica is behind its leader
           description: "`minidynamo describe-table` shows the replica. Check its node's disk and network."
@@ -146,6 +213,7 @@ groups:
       - alert: MinidynamoIndexBehind
         expr: minidynamo_index_lag_seconds > 30
         for: 5m
+        labels: {severity: warning}
         annotations:
           summary: A global secondary index is behind
           description: "`minidynamo status` names the index. Start its data nodes or add some, before writes are throttled."
@@ -154,28 +222,32 @@ groups:
       - alert: MinidynamoTtlBehind
         expr: minidynamo_ttl_overdue_seconds > 3600
         for: 5m
+        labels: {severity: warning}
         annotations:
           summary: Expired items pile up
           description: "If `minidynamo_ttl_deleted_items_total` stands still, check the nodes' clocks. Otherwise watch the free space, or add data nodes."
           manual: docs/reference/indexes.md#ttl
 
       - alert: MinidynamoBackupsBehind
-        expr: max by (table) (minidynamo_backup_lag_seconds) > 300
+        expr: max by (cluster, namespace, table) (minidynamo_backup_lag_seconds) > 300
         for: 5m
+        labels: {severity: warning}
         annotations:
           summary: Point-in-time recovery is behind
           description: "Newer writes can't be restored, and `minidynamo status` says why. A large table's first copy also takes time."
 
       - alert: MinidynamoBackupTrouble
-        expr: max(minidynamo_backup_troubled_tables) > 0
+        expr: max by (cluster, namespace) (minidynamo_backup_troubled_tables) > 0
         for: 10m
+        labels: {severity: warning}
         annotations:
           summary: Backups are held up
           description: "`minidynamo status` has the reason, such as a backup store that is full, unreachable or refuses the keys."
 
       - alert: MinidynamoTableUnprotected
-        expr: max by (table) (minidynamo_backup_unprotected) == 1
+        expr: max by (cluster, namespace, table) (minidynamo_backup_unprotected) == 1
         for: 10m
+        labels: {severity: warning}
         annotations:
           summary: A table is not protected
           description: "It lacks its scheduled backup or its point-in-time recovery, and `minidynamo status` says why."
@@ -183,28 +255,32 @@ groups:
       - alert: MinidynamoWrongBackupStore
         expr: minidynamo_backup_store_trouble == 1
         for: 5m
+        labels: {severity: warning}
         annotations:
           summary: A router can't use the backup store
           description: "Give this router the cluster's store. The other routers do its backups meanwhile."
           manual: docs/operating/troubleshooting.md#a-backup-store-that-is-refused
 
       - alert: MinidynamoTriggerFailing
-        expr: max by (table, function) (minidynamo_trigger_failing) == 1
+        expr: max by (cluster, namespace, table, function) (minidynamo_trigger_failing) == 1
         for: 5m
+        labels: {severity: warning}
         annotations:
           summary: A trigger is failing
           description: "`minidynamo status` has its last error. Repair the function before the stream removes the records."
           manual: docs/reference/triggers.md
 
       - alert: MinidynamoTriggerBehind
-        expr: max by (table, function) (minidynamo_trigger_lag_seconds) > 600
+        expr: max by (cluster, namespace, table, function) (minidynamo_trigger_lag_seconds) > 600
         for: 5m
+        labels: {severity: warning}
         annotations:
           summary: A trigger is behind
           description: "Unless it is failing, raise its batch size, its parallelization, or the function's `max_calls`."
 
       - alert: MinidynamoTriggerLosesRecords
         expr: increase(minidynamo_trigger_dropped_batches_total[15m]) + increase(minidynamo_trigger_gaps_total[15m]) > 0
+        labels: {severity: critical}
         annotations:
           summary: A trigger loses records
           description: "Look at the trigger's destination for dropped batches, and at its router's log."
@@ -212,6 +288,7 @@ groups:
       - alert: MinidynamoWrongClock
         expr: minidynamo_wrong_clock == 1
         for: 1m
+        labels: {severity: warning}
         annotations:
           summary: A clock is wrong
           description: "Set the node's clock. `minidynamo status` says how far it is off."
@@ -220,6 +297,7 @@ groups:
       - alert: MinidynamoManyElections
         expr: changes(minidynamo_raft_terms[15m]) > 10
         for: 5m
+        labels: {severity: warning}
         annotations:
           summary: Leaders change often
           description: "Check the network and the CPU of the data nodes, and whether one keeps restarting."
@@ -227,14 +305,34 @@ groups:
       - alert: MinidynamoStaleAccessKeys
         expr: minidynamo_access_keys_stale > 0
         for: 1m
+        labels: {severity: warning}
         annotations:
           summary: Access keys can't be loaded
           description: "Changed permissions have no effect, and the router would not start again. `minidynamo status` names the file."
           manual: docs/guides/policies.md#revoking-access
 
+      - alert: MinidynamoKeysDiffer
+        expr: max by (cluster, namespace) (minidynamo_keys_differ) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Routers have different keys or policies
+          description: "Some may still allow what you have forbidden. `minidynamo status` names the routers. Copy the same files to all."
+          manual: docs/guides/policies.md#revoking-access
+
+      - alert: MinidynamoRevokedKeyInFile
+        expr: minidynamo_revoked_keys_in_file > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A router's file still has a revoked key
+          description: "The router refuses the key, but would accept it after a rollback to 0.4.0. Copy the current `keys.toml` to it."
+          manual: docs/guides/policies.md#revoking-access
+
       - alert: MinidynamoSecurityWarning
         expr: minidynamo_security_warnings > 0
         for: 10m
+        labels: {severity: warning}
         annotations:
           summary: There is a security warning
           description: "`minidynamo status` has the warning. `minidynamo_certificate_expiry_timestamp_seconds` says when to renew the certificate."
@@ -242,27 +340,49 @@ groups:
       - alert: MinidynamoNoZooKeeper
         expr: minidynamo_zookeeper_connected == 0
         for: 1m
+        labels: {severity: critical}
         annotations:
           summary: A process can't reach ZooKeeper
           description: "Check ZooKeeper's servers, and the network to them."
           manual: docs/operating/troubleshooting.md#when-zookeeper-fails
 
       - alert: MinidynamoZooKeeperServerDown
-        expr: max(minidynamo_zookeeper_servers_down) > 0
+        expr: max by (cluster, namespace) (minidynamo_zookeeper_servers_down) > 0
         for: 5m
+        labels: {severity: warning}
         annotations:
           summary: A ZooKeeper server is down
           description: "`minidynamo status` names it. Start it, or replace it."
           manual: docs/operating/three-machines.md#replacing-a-dead-machine
 
+      - alert: MinidynamoZooKeeperCertificateExpires
+        expr: min by (cluster, namespace) (minidynamo_zookeeper_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: ZooKeeper's certificate expires within 30 days
+          description: "After that, no process can connect. Renew it, and restart ZooKeeper's servers in turn."
+          manual: docs/operating/security.md#renewing-certificates
+
       - alert: MinidynamoSessionsExpire
         expr: increase(minidynamo_zookeeper_sessions_total[1h]) > 3
+        labels: {severity: warning}
         annotations:
           summary: ZooKeeper sessions expire
           description: "Check the network and ZooKeeper's disk, or raise `--session-timeout`."
 
+      - alert: MinidynamoMixedReleases
+        expr: count by (cluster, namespace) (group by (cluster, namespace, version) (minidynamo_build_info or ignoring (version) minidynamo_ready)) > 1
+        for: 1d
+        labels: {severity: warning}
+        annotations:
+          summary: Processes run different releases
+          description: "Finish the upgrade, or roll it back. `minidynamo status` names the releases. 0.4.0 and older ones count as one."
+          manual: docs/operating/upgrading.md
+
       - alert: MinidynamoNewerMessages
         expr: increase(minidynamo_unknown_messages_total[10m]) > 0
+        labels: {severity: warning}
         annotations:
           summary: A node gets messages of a newer version
           description: "Finish the upgrade."
@@ -271,6 +391,7 @@ groups:
       - alert: MinidynamoTablesMissingInZooKeeper
         expr: minidynamo_quarantined_replicas > 0
         for: 10m
+        labels: {severity: critical}
         annotations:
           summary: Tables are missing in ZooKeeper
           description: "Their replicas are in quarantine. `minidynamo status` reports them."
@@ -279,6 +400,7 @@ groups:
       - alert: MinidynamoSyncBehind
         expr: minidynamo_sync_lag_seconds > 60
         for: 1m
+        labels: {severity: warning}
         annotations:
           summary: The target of a sync is behind
           description: "Look at the log of `minidynamo sync`, and check that it reaches both sides."

@@ -137,6 +137,10 @@ async fn metrics_of_routers_and_data_nodes() {
         (r#"table_failures_total{part="router",table="people"}"#, 0),
         (r#"shards{part="router"}"#, 2),
         (r#"expected_replicas{part="router"}"#, 6),
+        (
+            concat!("build_info{version=\"", env!("CARGO_PKG_VERSION"), "\"}"),
+            1,
+        ),
         ("zookeeper_connected", 1),
         ("ready", 1),
         ("problem", 0),
@@ -174,7 +178,8 @@ async fn metrics_of_routers_and_data_nodes() {
     let documented = DOCUMENTS.into_iter().flat_map(names);
     for name in documented.filter(|name| !name.starts_with("minidynamo_sync_")) {
         let exists = names(&existing).any(|existing| existing == name);
-        assert!(exists || name == CERTIFICATE_EXPIRY, "there is no {name}");
+        let needs_tls = name.ends_with("_certificate_expiry_timestamp_seconds");
+        assert!(exists || needs_tls, "there is no {name}");
     }
 
     let follower = nodes.iter().position(|node| led(node) == 0).unwrap();

@@ -64,8 +64,13 @@ const SECTIONS: [(&str, &str); 11] = [
 
 const ALERTS: &str = "\
 Add that file to `rule_files` in Prometheus' configuration, and name the scrape job `minidynamo`, \
-as in [Monitoring](../operating/monitoring.md). Each of these alerts needs an operator. \
-[Metrics](metrics.md) explains the values.
+as in [Monitoring](../operating/monitoring.md). [Metrics](metrics.md) explains the values.
+
+| `severity` | meaning |
+|---|---|
+| `critical` | Requests fail, or data is at risk. Page an operator. |
+| `warning` | The cluster serves, but needs an operator within a day. |
+| `info` | Look at it when you have time. |
 ";
 
 fn metrics() -> String {
@@ -117,11 +122,13 @@ fn the_page_of_alerts_is_current() {
         let name = rule.lines().next().unwrap();
         let [summary, expr, advice] =
             ["summary", "expr", "description"].map(|it| field(it).expect(it));
+        let severity = field("labels").and_then(|it| it.strip_prefix("{severity: "));
+        let severity = severity.expect(name).trim_end_matches('}');
         let when = field("for").map_or("at once".to_owned(), |it| format!("after {it}"));
         let more = field("manual").map(|it| format!(" See {it}."));
         let advice = markdown(&format!("{advice}{}", more.unwrap_or_default()));
         writeln!(body, "\n## {summary}\n\n{advice}\n").unwrap();
-        writeln!(body, "`{name}` fires {when} if `{expr}`.").unwrap();
+        writeln!(body, "`{name}` ({severity}) fires {when} if `{expr}`.").unwrap();
     }
     let source = "[the rules for Prometheus](../../config/alerts.yml)";
     check_page("alerts.md", "Alerts", source, &body);
@@ -138,6 +145,16 @@ fn the_alerts_name_only_metrics_that_exist() {
 }
 
 #[test]
+fn every_alert_has_a_test() {
+    let cases = read("deploy/tests/alerts.yml");
+    for rule in read("config/alerts.yml").split("- alert: ").skip(1) {
+        let name = rule.lines().next().unwrap();
+        let label = format!("cluster=\"{}\"", name.trim_start_matches("Minidynamo"));
+        assert!(cases.contains(&label), "no series has {label}");
+    }
+}
+
+#[test]
 fn promtool_accepts_the_alerts() {
     let promtool = root().join("target/programs/promtool/bin/promtool");
     if !promtool.exists() {
@@ -147,8 +164,13 @@ fn promtool_accepts_the_alerts() {
             .write_all(format!("\n{line}\n").as_bytes())
             .unwrap();
     }
-    let mut check = Command::new(promtool);
-    check.args(["check", "rules", "config/alerts.yml"]);
-    let output = check.current_dir(root()).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
+    for arguments in [
+        ["check", "rules", "config/alerts.yml"],
+        ["test", "rules", "deploy/tests/alerts.yml"],
+    ] {
+        let mut command = Command::new(&promtool);
+        command.args(arguments).current_dir(root());
+        let output = command.output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
 }
