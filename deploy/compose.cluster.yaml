@@ -48,7 +48,8 @@ x-zookeeper: &zookeeper
 x-zookeeper-settings: &zookeeper-settings
   # Without a client port, because that one would admit anyone.
   ZOO_SERVERS: server.1=172.29.0.21:2888:3888 server.2=172.29.0.22:2888:3888 server.3=172.29.0.23:2888:3888
-  ZOO_AUTOPURGE_PURGEINTERVAL: "24"
+  # In hours. docs/operating/sizing.md#zookeepers-disk says how large the log grows meanwhile.
+  ZOO_AUTOPURGE_PURGEINTERVAL: "1"
   JMXDISABLE: "true"
 
 services:
