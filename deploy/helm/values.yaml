@@ -56,6 +56,10 @@ server:
     size: 20Gi
     # Default: the cluster's default class.
     className: ""
+  # Takes a server out of the Service while /health/serving fails, as when it is cut off. It needs an image from 0.5.0 on.
+  # A lost majority then empties the Service, which also ends eventually consistent reads.
+  # And the kubelet does not restart a server that hangs before it has caught up.
+  servingProbe: false
   # Flags of `minidynamo server`, like `slow-requests: 100ms`. The chart sets addresses and folders itself.
   settings:
     audit-log: /dev/stdout
@@ -104,6 +108,10 @@ zookeeper:
   # Java's heap gets half of it.
   memory: 1Gi
   storage:
+    # Transactions over several shards fill ZooKeeper's log, which is purged each hour. It needs
+    #   1 GB + (3,600 × transactions a second + 1,000,000) × (600 + items × (20 + 3 × bytes of a key)) bytes.
+    # With keys of 80 bytes, 10Gi is enough for 1,500 transactions of 3 items a second, or 500 of 10 items.
+    # To change it later, see docs/operating/kubernetes.md#growing.
     size: 10Gi
     className: ""
   podAnnotations: {}
@@ -115,5 +123,8 @@ zookeeper:
 # Needs the Prometheus Operator.
 serviceMonitor:
   enabled: false
+  # The label `cluster` of the metrics. The alerts tell clusters apart by it and by `namespace`, so set it if two share a
+  # namespace. Give all regions of a cluster the same one: with server.zone, it replaces the label `namespace`.
+  cluster: ""
   interval: 30s
   labels: {}

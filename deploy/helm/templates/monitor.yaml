@@ -9,5 +9,15 @@ spec:
   selector:
     matchLabels: {{- include "minidynamo.selector" (list . "server") | nindent 6 }}
   endpoints:
-    - {port: admin, path: /metrics, interval: {{ .Values.serviceMonitor.interval }}}
+    - port: admin
+      path: /metrics
+      interval: {{ .Values.serviceMonitor.interval }}
+      {{- with .Values.serviceMonitor.cluster }}
+      relabelings:
+        - {action: replace, targetLabel: cluster, replacement: {{ quote . }}}
+        {{- if $.Values.server.zone }}
+        # The alerts would take regions in different namespaces for different clusters.
+        - {action: labeldrop, regex: namespace}
+        {{- end }}
+      {{- end }}
 {{- end }}

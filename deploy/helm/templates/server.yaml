@@ -70,10 +70,16 @@ spec:
             - {name: datanode, containerPort: 7500}
             - {name: admin, containerPort: 7480}
           startupProbe:
+            {{- if .Values.server.servingProbe }}
+            # A pod has one readiness probe, which begins after this one has passed. Catching up may take days.
+            httpGet: {path: /health/caught-up, port: 7480}
+            failureThreshold: 999999
+            {{- else }}
             httpGet: {path: /health/live, port: 7480}
+            failureThreshold: 300
+            {{- end }}
             periodSeconds: 2
             timeoutSeconds: 5
-            failureThreshold: 300
           livenessProbe:
             httpGet: {path: /health/live, port: 7480}
             periodSeconds: 10
@@ -81,7 +87,7 @@ spec:
             failureThreshold: 6
           # Updates and evictions wait for this probe before they take the next server.
           readinessProbe:
-            httpGet: {path: /health/caught-up, port: 7480}
+            httpGet: {path: /health/{{ if .Values.server.servingProbe }}serving{{ else }}caught-up{{ end }}, port: 7480}
             periodSeconds: 2
             timeoutSeconds: 5
           lifecycle:

@@ -20,6 +20,7 @@ access:
 ipv6: true
 podSecurityContext: {runAsUser: 1000680000}
 server:
+  servingProbe: true
   cpu: 0.5
   storage: {className: "null"}
   settings: {workers: 2, split-size: 0, fresh-index-reads: true, export-buckets: "out=file:///exports"}
@@ -35,4 +36,4 @@ service: {type: LoadBalancer, annotations: {example.com/internal: "true"}}
 serviceAccount: {annotations: {example.com/role: backups}}
 backups: {claim: "123", secret: "no", schedule: "*/30 3 * * SUN"}
 zookeeper: {replicas: 5, podAnnotations: {note: "1"}}
-serviceMonitor: {enabled: true, labels: {release: prometheus}}
+serviceMonitor: {enabled: true, cluster: "1", labels: {release: prometheus}}

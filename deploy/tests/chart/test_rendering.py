@@ -51,10 +51,13 @@ def test_the_versions_are_cargos():
         ("server.zone=eu west", "zone"),
         ("server.memory=1023Mi", "memory"),
         ("server.memory=null", "memory"),
+        ("server.servingProbe=yes", "servingProbe"),
         ("server.cpu=fast", "cpu"),
         ("server.storage.size=500Mi", "size"),
         ("server.settings.default-replicas=5", "replicas"),
         ("server.settings.cache-memory=1Gi", "cache-memory"),
+        ("server.settings.backup-keep=30", "backup-keep"),
+        ("server.settings.new-chroot=true", "new-chroot"),
         ("server.settings.data-dir=/tmp", "data-dir"),
         ("server.settings.moved-data-dir=true", "moved-data-dir"),
         ("server.settings.zookeeper-plaintext=true", "external"),
@@ -62,6 +65,7 @@ def test_the_versions_are_cargos():
         ("server.podLabels.team=a b", "team"),
         ("server.volumes[0].name=data", "volumes"),
         ("server.volumeMounts[0].name=a,server.volumeMounts[0].mountPath=/var/lib/minidynamo/data", "mountPath"),
+        ("serviceMonitor.cluster=$1", "cluster"),
         ("zookeeper.replicas=4", "replicas"),
         ("zookeeper.memory=64Mi", "memory"),
         ("zookeeper.image.tag=", "tag"),
@@ -203,3 +207,36 @@ def test_the_monitor_finds_each_server_once():
     [found] = [it for it in services if monitor["selector"]["matchLabels"].items() <= it["metadata"]["labels"].items()]
     assert {"name": monitor["endpoints"][0]["port"], "port": 7480} in found["spec"]["ports"]
     assert found["metadata"]["labels"][monitor["jobLabel"]] == "minidynamo"
+
+
+def test_the_monitor_gives_all_regions_the_same_labels():
+    def relabelings(*options):
+        return render(*options)["ServiceMonitor", "minidynamo-server"]["spec"]["endpoints"][0].get("relabelings")
+
+    cluster = {"action": "replace", "targetLabel": "cluster", "replacement": "1"}
+    assert relabelings("--set=serviceMonitor.enabled=true") is None
+    assert relabelings(EVERYTHING) == [cluster]
+    region = "--set=server.zone=east,zookeeper.external=zk1:2281"
+    assert relabelings(EVERYTHING, region) == [cluster, {"action": "labeldrop", "regex": "namespace"}]
+
+
+# `helm upgrade --reuse-values` leaves a new value null.
+@pytest.mark.parametrize(
+    ("values", "checks"),
+    [
+        ({}, ["live", "caught-up", "live"]),
+        ({"servingProbe": None}, ["live", "caught-up", "live"]),
+        ({"servingProbe": True}, ["caught-up", "serving", "live"]),
+    ],
+)
+def test_a_pod_must_catch_up_with_or_without_the_serving_probe(values, checks):
+    [container] = server(render(values={"server": values}))["spec"]["containers"]
+    paths = [container[f"{it}Probe"]["httpGet"]["path"] for it in ["startup", "readiness", "liveness"]]
+    assert paths == [f"/health/{it}" for it in checks]
+
+
+def test_the_manuals_values_are_accepted():
+    blocks = re.findall("(?s)```yaml\n(.*?)```", (ROOT / "docs/operating/kubernetes.md").read_text())
+    assert blocks
+    for block in blocks:
+        render(values=yaml.safe_load(block))
