@@ -63,8 +63,8 @@ def write_licences(folder: Path) -> None:
         write(folder / name, (ROOT / name).read_bytes())
 
 
-def write_tar(release: Release, folder: Path, name: str) -> Path:
-    """Packs a folder into a file beside it. The program tar is of no use here: its options differ on macOS."""
+def write_tar(release: Release, folder: Path, name: str, flat: bool = False) -> Path:
+    """Packs a folder, or with `flat` its content, into a file beside it. The options of tar differ on macOS."""
 
     def reproducible(entry: tarfile.TarInfo) -> tarfile.TarInfo:
         entry.uid = entry.gid = 0
@@ -77,5 +77,6 @@ def write_tar(release: Release, folder: Path, name: str) -> Path:
         gzip.GzipFile(path, "wb", compresslevel=6 if release.compressed else 0, mtime=0) as stream,
         tarfile.open(fileobj=stream, mode="w") as archive,
     ):
-        archive.add(folder, folder.name, filter=reproducible)
+        for part in sorted(folder.iterdir()) if flat else [folder]:
+            archive.add(part, part.name, filter=reproducible)
     return path

@@ -1,0 +1,132 @@
+# Makes the machines match the inventory. It keeps no progress, so after a failure you run it again.
+- name: Check the inventory
+  ansible.builtin.import_playbook: has_servers.yml
+
+- name: Check all machines
+  hosts: minidynamo_servers:minidynamo_balancers
+  <<: &play
+    strategy: ansible.builtin.linear
+    gather_facts: false
+    become: true
+    any_errors_fatal: true
+    vars_files: [vars/main.yml]
+    vars: {md_apply: true}
+  tasks:
+    - name: Check
+      ansible.builtin.import_tasks: tasks/check.yml
+
+- name: Prepare the servers
+  hosts: md_answering
+  <<: *play
+  tasks:
+    - name: Copy the package
+      ansible.builtin.copy:
+        src: "{{ md_plan.package.path }}"
+        dest: /var/lib/minidynamo-ansible/package.deb
+        mode: "0644"
+      when: md_probe.staged_package != md_plan.package.digest and not ansible_check_mode
+      diff: false
+
+    - name: Check the new files with the new binary
+      minidynamo.cluster.stage:
+        machine: "{{ md_machine }}"
+        package: "{{ md_plan.package.digest }}"
+        settings: "{{ lookup('template', 'minidynamo.toml.j2') }}"
+        unit: "{{ lookup('template', 'unit.conf.j2') }}"
+        zoo_cfg: "{{ lookup('template', 'zoo.cfg.j2') }}"
+        variables: "{{ lookup('template', 'environment.j2') }}"
+        key_files: "{{ md_plan.key_files | minidynamo.cluster.read_keys(md_plan.folder) }}"
+        drained: "{{ inventory_hostname in md_plan.drained }}"
+      register: md_stage
+
+    - name: Install certificates, keys and missing packages
+      minidynamo.cluster.step:
+        machine: "{{ md_machine }}"
+        name: install_keys
+      when: md_stage.pending | length > 0
+
+    - name: End here if a server did not answer
+      ansible.builtin.fail:
+        msg: >-
+          {{ md_plan.silent_servers | join(', ') }} did not answer, and may still accept old keys. The others have the
+          keys, and nothing was stopped. Start it, or give it `minidynamo_state: dead`, and run this again.
+      when: md_plan.silent_servers | length > 0
+      run_once: true
+
+    - name: Check that the cluster can go back
+      minidynamo.cluster.step:
+        machine: "{{ md_machine }}"
+        name: check_way_back
+      when: inventory_hostname in md_plan.going_back
+
+    - name: Stop a ZooKeeper member that moves to another machine
+      minidynamo.cluster.step:
+        machine: "{{ md_machine }}"
+        name: retire_zookeeper
+      when: minidynamo_zookeeper_id is undefined and (md_probe.zookeeper_runs or md_probe.zookeeper_enabled)
+
+- name: Start new and stopped servers
+  hosts: md_staying
+  <<: *play
+  tasks:
+    - name: Start
+      ansible.builtin.import_tasks: tasks/start.yml
+
+    - name: Forget dead machines, and wait for new replicas
+      minidynamo.cluster.step:
+        machine: "{{ md_machine }}"
+        name: forget
+        addresses: "{{ md_plan.dead }}"
+      when: md_plan.dead | length > 0
+      run_once: true
+
+- name: Set up the balancers
+  hosts: minidynamo_balancers
+  <<: *play
+  tasks:
+    - name: Configure HAProxy
+      minidynamo.cluster.balancer:
+        machine: "{{ md_machine }}"
+        sections: "{{ lookup('template', 'haproxy.cfg.j2') }}"
+      when: minidynamo_state | default('') != 'dead'
+
+- name: Update one server at a time
+  hosts: md_staying
+  <<: *play
+  serial: 1
+  tasks:
+    - name: Restart what runs with older files, when the cluster allows it
+      minidynamo.cluster.step:
+        machine: "{{ md_machine }}"
+        name: update
+        allow_downtime: "{{ allow_downtime | default(false) | bool }}"
+      when: md_stage.pending | length > 0 or not md_probe.healthy
+
+- name: Finish
+  hosts: md_answering
+  <<: *play
+  tasks:
+    - name: Move the replicas off drained machines
+      minidynamo.cluster.step:
+        machine: "{{ md_machine }}"
+        name: drain
+      when: inventory_hostname in md_plan.drained
+
+    - name: Stop and forget drained machines
+      minidynamo.cluster.step:
+        machine: "{{ md_machine }}"
+        name: retire_server
+      when: inventory_hostname in md_plan.drained
+      throttle: 1
+
+    - name: Check the shards, the keys and the backup store
+      minidynamo.cluster.step:
+        machine: "{{ md_machine }}"
+        name: verify
+      run_once: true
+
+    - name: Name an open upgrade
+      ansible.builtin.debug:
+        msg: "The upgrade is open. Once you trust the release, run this with `-e finish_upgrade=true`."
+      when: md_plan.compatible_with | length > 0 and md_plan.package.is_current
+      run_once: true

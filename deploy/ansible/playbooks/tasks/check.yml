@@ -1,0 +1,28 @@
+- name: Number this run
+  ansible.builtin.set_fact:
+    md_run: "run-{{ now(utc=true).strftime('%Y%m%d-%H%M%S.%f') }}"
+  run_once: true
+
+- name: Look at each machine
+  minidynamo.cluster.probe:
+    machine: "{{ md_machine }}"
+    time: "{{ now().timestamp() }}"
+  when: minidynamo_state | default('') != 'dead'
+  ignore_unreachable: true
+  register: md_probe
+
+- name: Compare the inventory, the keys and the machines
+  minidynamo.cluster.plan:
+    apply: "{{ md_apply }}"
+    renew: "{{ renew | default(false) | bool }}"
+    finish_upgrade: "{{ finish_upgrade | default(false) | bool }}"
+    overwrite_keys: "{{ overwrite_keys | default(false) | bool }}"
+  run_once: true
+  register: md_plan
+
+- name: Put sick servers first, and ZooKeeper's leader last
+  ansible.builtin.add_host:
+    name: "{{ item }}"
+    groups: "{{ ['md_answering'] + ([] if item in md_plan.drained else ['md_staying']) }}"
+  loop: "{{ md_plan.order }}"
+  changed_when: false

@@ -1,0 +1,120 @@
+"""Runs once on the operator's computer. It makes the plan, the certificate and the targets for Prometheus."""
+
+import io
+import json
+import re
+import tarfile
+from datetime import datetime, timedelta, timezone
+from pathlib import Path
+
+from ansible.module_utils.parsing.convert_bool import boolean
+from ansible.plugins.action import ActionBase
+from cryptography import x509
+
+from ..module_utils.common import RELEASE, Json, Refusal, differs, digest, read, release_of, run, write
+from ..plugin_utils.cluster import Cluster, Host
+from ..plugin_utils.keys import Folder
+
+# `status` warns from then on.
+RENEW_BEFORE = timedelta(days=30)
+PREFIX = "minidynamo_"
+# A .deb is an archive of `ar`. Its first member has a fixed size, and the second has the control files.
+CONTROL_SIZE, CONTROL_START = slice(120, 130), 132
+
+
+def hosts_of(group: str, variables: Json) -> list[Host]:
+    hosts = []
+    for name in variables["groups"].get(group, []):
+        own = variables["hostvars"][name]
+        given = {key.removeprefix(PREFIX): own[key] for key in own if key.startswith(PREFIX)}
+        found = own.get("md_probe", {})
+        hosts.append(Host(str(name), given, dict(found) if "healthy" in found else {}))
+    return hosts
+
+
+def describe_package(path: Path) -> Json:
+    try:
+        content = path.read_bytes()
+        with tarfile.open(fileobj=io.BytesIO(content[CONTROL_START:][: int(content[CONTROL_SIZE])])) as archive:
+            control = (archive.extractfile("./control") or io.BytesIO()).read().decode()
+        [version] = re.findall(r"^Package: minidynamo\nVersion: (.*)", control)
+    except (OSError, ValueError, KeyError, tarfile.TarError):
+        raise Refusal(f"{path} is no package of Mini-DynamoDB: name its .deb in minidynamo_package") from None
+    is_current = release_of(version) == RELEASE
+    return {"path": str(path), "digest": digest(content), "version": version, "is_current": is_current}
+
+
+def hosts_to_certify(folder: Folder, cluster: Cluster, renew: bool) -> set[str]:
+    """Is empty if the certificate can stay. A new one keeps the old names, because clients may still use them."""
+    wanted = {host.address for host in cluster.staying}
+    wanted |= {str(name) for host in cluster.staying + cluster.balancers for name in host.given.get("names", [])}
+    if not (pem := read(folder.cluster / "cert.pem")):
+        return wanted
+    try:
+        certificate = x509.load_pem_x509_certificate(pem.encode())
+    except ValueError:
+        raise Refusal(f"{folder.cluster}/cert.pem is damaged: delete it, and the next run issues a new one") from None
+    named = {str(it.value) for it in certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value}
+    expiry = getattr(certificate, "not_valid_after_utc", None) or certificate.not_valid_after
+    expires = expiry.replace(tzinfo=timezone.utc) < datetime.now(timezone.utc) + RENEW_BEFORE
+    is_whole = all((folder.cluster / name).exists() for name in ("ca.pem", "key.pem", "zoo.cfg"))
+    is_whole = is_whole and pem in read(folder.cluster / "zookeeper.pem")
+    return wanted | named if renew or expires or not is_whole or wanted - named else set()
+
+
+def prometheus_targets(cluster: Cluster, home: Path) -> str:
+    targets = []
+    for host in cluster.staying:
+        port = str(host.section(cluster.role).get("admin_listen", ":7480")).rpartition(":")[2]
+        targets.append(f"{host.address}:{port}")
+    return json.dumps([{"targets": targets, "labels": {"cluster": home.name}}], indent=2) + "\n"
+
+
+def prepare(cluster: Cluster, home: Path, flags: dict[str, bool], check_mode: bool) -> Json:
+    def path_of(variable: str, default: str) -> Path:
+        values = {str(host.given.get(variable, default)) for host in cluster.staying}
+        if len(values) > 1:
+            raise Refusal(f"the servers differ in {PREFIX}{variable}: set it once for all")
+        return home / Path(values.pop()).expanduser()
+
+    package, folder = describe_package(path_of("package", "minidynamo.deb")), Folder(path_of("certs", "certs"))
+    upgrade = cluster.upgrade(package["version"], flags["finish_upgrade"])
+    for host in cluster.answering:
+        folder.check(host, flags["overwrite_keys"])
+    hosts = hosts_to_certify(folder, cluster, flags["renew"])
+    targets = home / "prometheus-targets.json", prometheus_targets(cluster, home)
+    changed = bool(hosts) or differs(*targets)
+    if not check_mode:
+        folder.path.mkdir(mode=0o700, parents=True, exist_ok=True)
+        folder.record()
+        if hosts:
+            run("minidynamo", "certs", "create", folder.path, "--hosts", ",".join(sorted(hosts)))
+            folder.record()
+        write(*targets)
+    return upgrade | {
+        "changed": changed,
+        "package": package,
+        "folder": str(folder.cluster),
+        "key_files": folder.wanted(),
+        "zookeeper_tls": re.findall(r"(?m)^\w.*", read(folder.cluster / "zoo.cfg")),
+    }
+
+
+class ActionModule(ActionBase):  # type: ignore[misc]
+    _requires_connection = False
+
+    def run(self, tmp: None = None, task_vars: Json | None = None) -> Json:
+        super().run(tmp, task_vars)
+        variables, flags = task_vars or {}, {name: boolean(value) for name, value in self._task.args.items()}
+        try:
+            if set(variables["groups"]["minidynamo_servers"]) - set(variables["ansible_play_hosts_all"]):
+                raise Refusal("a run must check all servers: leave out --limit")
+            cluster = Cluster(hosts_of("minidynamo_servers", variables), hosts_of("minidynamo_balancers", variables))
+            cluster.check()
+            if flags["apply"]:
+                home = Path(str(variables["inventory_dir"]))
+                return cluster.plan() | prepare(cluster, home, flags, self._task.check_mode)
+            cluster.check_restart()
+            return cluster.plan()
+        except (Refusal, OSError) as error:
+            return {"failed": True, "msg": str(error)}

@@ -1,0 +1,76 @@
+"""What the operator's computer and the machines both need."""
+
+import hashlib
+import os
+import re
+import shutil
+import subprocess
+from pathlib import Path
+from typing import Any
+
+Json = dict[str, Any]
+
+# The collection installs its own release, and the last one as a way back.
+RELEASE, LAST_RELEASE = (0, 5), (0, 4)
+FORMAT_OF_LAST_RELEASE = 4
+
+
+class Refusal(Exception):
+    """Ends the run. The message says what happened, and what to do."""
+
+
+def release_of(version: str) -> tuple[int, ...]:
+    return tuple(int(number) for number in re.findall(r"\d+", version)[:2])
+
+
+def digest(content: bytes) -> str:
+    return hashlib.sha256(content).hexdigest()
+
+
+def key_digests(keys_toml: str) -> set[str]:
+    """Identifies the access keys of a file without showing their secrets."""
+    return {digest(match[1].encode()) for match in re.findall(r"""(?m)^\s*secret\s*=\s*(["'])(.+?)\1""", keys_toml)}
+
+
+def read(path: Path) -> str:
+    return path.read_text(encoding="utf-8", errors="replace") if path.is_file() else ""
+
+
+def files_below(folder: Path) -> dict[str, bytes]:
+    """Leaves out hidden files, such as locks and unfinished copies."""
+    names = sorted(str(path.relative_to(folder)) for path in folder.rglob("*") if path.is_file())
+    return {name: (folder / name).read_bytes() for name in names if "/." not in f"/{name}"}
+
+
+def differs(path: Path, content: str | bytes) -> bool:
+    return not path.is_file() or path.read_bytes() != (content.encode() if isinstance(content, str) else content)
+
+
+def write(path: Path, content: str | bytes, mode: int = 0o644, group: str | None = None) -> bool:
+    """Replaces a file atomically if its content differs. Returns whether it did."""
+    if not differs(path, content):
+        return False
+    path.parent.mkdir(parents=True, exist_ok=True)
+    draft = path.with_name(f".{path.name}.{os.getpid()}")
+    with open(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
+        file.write(content.encode() if isinstance(content, str) else content)
+        file.flush()
+        os.fsync(file.fileno())
+    if group:
+        shutil.chown(draft, group=group)
+    draft.chmod(mode)
+    draft.replace(path)
+    return True
+
+
+def run(*command: str | Path, variables: dict[str, str] | None = None, check: bool = True) -> str:
+    """Returns a command's output. A key or a router in the caller's environment does not reach the command."""
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("MINIDYNAMO_")}
+    environment |= {"LC_ALL": "C.UTF-8", **(variables or {})}
+    try:
+        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, encoding="utf-8", env=environment)
+    except OSError as error:
+        raise Refusal(f"can't run {command[0]}: {error.strerror}") from None
+    if check and done.returncode != 0:
+        raise Refusal(f"{Path(command[0]).name} {command[1]}: {(done.stderr or done.stdout).strip()[-2000:]}")
+    return done.stdout

@@ -1,0 +1,138 @@
+"""A machine's files, packages and services."""
+
+import os
+import re
+import shlex
+import socket
+import ssl
+from datetime import datetime, timezone
+from pathlib import Path
+
+from .common import RELEASE, Refusal, read, release_of, run
+
+BINARY = Path("/usr/bin/minidynamo")
+ETC = Path("/etc/minidynamo")
+SETTINGS = ETC / "minidynamo.toml"
+VARIABLES = ETC / "environment"
+ZOO_CFG = ETC / "zookeeper/zoo.cfg"
+UNIT = Path("/etc/systemd/system/minidynamo.service.d/ansible.conf")
+ZOOKEEPER_DATA = Path("/var/lib/minidynamo-zookeeper")
+
+# Only root can enter this folder.
+HOME = Path("/var/lib/minidynamo-ansible")
+PACKAGE, UNPACKED = HOME / "package.deb", HOME / "package"
+UNPACKED_DIGEST = HOME / "package.sha256"
+# New files wait here until the machine may stop. So a crash before that starts the server with the old ones.
+STAGED = HOME / "staged"
+# A binary that has `ok-to-stop`, also after a way back.
+TOOL = HOME / "minidynamo"
+# The digests of all access keys that the machine has had.
+SEEN_KEYS = HOME / "seen-keys"
+
+
+class Service:
+    def __init__(self, name: str, *files: Path) -> None:
+        """The service reads `files` only when it starts."""
+        self.name, self.files = name, files
+
+    def show(self, field: str) -> str:
+        return run("systemctl", "show", "--timestamp=us+utc", "--value", "--property", field, self.name).strip()
+
+    def runs(self) -> bool:
+        return self.show("MainPID") != "0"
+
+    def is_enabled(self) -> bool:
+        return self.show("UnitFileState") == "enabled"
+
+    def is_outdated(self, reloaded: float = 0) -> bool:
+        """Whether it is stopped, or older than one of its files. A package sets a file's mtime, but not its ctime."""
+        if not self.runs():
+            return True
+        started = datetime.strptime(self.show("ExecMainStartTimestamp")[4:], "%Y-%m-%d %H:%M:%S.%f UTC")
+        loaded = max(started.replace(tzinfo=timezone.utc).timestamp(), reloaded)
+        return any(path.exists() and path.stat().st_ctime > loaded for path in self.files)
+
+    def do(self, *words: str) -> None:
+        run("systemctl", *words, self.name)
+
+    def start(self) -> None:
+        """Enabling also makes systemd read the units again."""
+        self.do("enable", "--now", "--no-block")
+
+    def last_words(self) -> str:
+        return run("journalctl", "--unit", self.name, "--lines=8", "--output=cat", check=False)
+
+
+SERVER = Service("minidynamo", BINARY, SETTINGS, VARIABLES, UNIT)
+ZOOKEEPER = Service("minidynamo-zookeeper", ZOO_CFG, ETC / "zookeeper.pem", ETC / "ca.pem")
+
+
+def installed_version(package: str = "minidynamo") -> str:
+    """Is empty also if an installation was interrupted."""
+    words = run("dpkg-query", "--show", "--showformat=${db:Status-Status} ${Version}", package, check=False).split()
+    return words[1] if words[:1] == ["installed"] else ""
+
+
+def has_staged_package() -> bool:
+    """Compares the files, because two builds can have the same version."""
+    installed = read(Path("/var/lib/dpkg/info/minidynamo.md5sums"))
+    return bool(installed_version()) and installed == read(UNPACKED / "DEBIAN/md5sums")
+
+
+def install(*packages: str | Path, update: bool = True) -> None:
+    # needrestart would restart services without asking the cluster.
+    variables = {"DEBIAN_FRONTEND": "noninteractive", "NEEDRESTART_SUSPEND": "1"}
+    if os.listdir("/var/lib/dpkg/updates"):
+        run("dpkg", "--configure", "--pending", "--force-confold", variables=variables, check=False)
+    if update:
+        run("apt-get", "update", check=False)
+    options = ("-oDPkg::Lock::Timeout=300", "-oDPkg::Options::=--force-confold", "--allow-downgrades", "--reinstall")
+    run("apt-get", "install", "--yes", *options, *packages, variables=variables)
+
+
+def is_current(binary: Path) -> bool:
+    return binary.exists() and release_of(run(binary, "--version")) >= RELEASE
+
+
+def parse_settings(toml: str) -> dict[str, str]:
+    """Reads simple lines as `section.name`. Python 3.10 has no parser for TOML."""
+    section, settings = "", {}
+    for line in toml.splitlines():
+        if header := re.match(r"\s*\[([^]]+)]", line):
+            section = header[1]
+        elif setting := re.match(r"""\s*(\w+)\s*=\s*["']?([^"']*)""", line):
+            settings[f"{section}.{setting[1]}"] = setting[2]
+    return settings
+
+
+def parse_variables(text: str) -> dict[str, str]:
+    lines = re.findall(r"(?m)^(\w+)=(.*)", text)
+    return {name: " ".join(shlex.split(value)) if value.startswith(("'", '"')) else value for name, value in lines}
+
+
+def check_settings(binary: Path, role: str, settings: Path, variables: Path, certs: Path) -> None:
+    # The last release can only parse them.
+    flag = "--check-config" if is_current(binary) else "--print-config"
+    try:
+        run(binary, role, "--config", settings, "--certs", certs, flag, variables=parse_variables(read(variables)))
+    except Refusal as refusal:
+        raise Refusal(f"the server would not start with these settings and keys: {refusal}") from None
+
+
+def zookeeper_has_data() -> bool:
+    """A member that has never joined a majority has epoch 0."""
+    return read(ZOOKEEPER_DATA / "version-2/currentEpoch").strip() not in ("", "0")
+
+
+def zookeeper_mode() -> str:
+    """Returns `leader` or `follower`, or nothing while this machine's member does not serve."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    try:
+        context.load_verify_locations(ETC / "ca.pem")
+        context.load_cert_chain(ETC / "zookeeper.pem")
+        plain = socket.create_connection(("127.0.0.1", 2281), timeout=10)
+        with context.wrap_socket(plain, server_hostname="127.0.0.1") as connection:
+            connection.sendall(b"srvr")
+            return next((line.split()[1] for line in connection.makefile() if line.startswith("Mode: ")), "")
+    except OSError:
+        return ""

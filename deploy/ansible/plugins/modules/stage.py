@@ -1,0 +1,89 @@
+"""Puts the new package and files aside, checks them, and reports what will change. It touches no service."""
+
+import base64
+import json
+import os
+import shutil
+
+from ..module_utils import system
+from ..module_utils.common import Json, Refusal, differs, digest, read, run, write
+from ..module_utils.machine import Machine, identity_in, serve
+from ..module_utils.system import ETC, SERVER, SETTINGS, STAGED, UNIT, UNPACKED, VARIABLES, ZOO_CFG, ZOOKEEPER
+
+NEW_BINARY = UNPACKED / "usr/bin/minidynamo"
+
+
+def check_adoption(settings: str, variables: str) -> None:
+    """The first run on a machine that was set up by hand must not drop a setting, such as the backup store."""
+
+    def names(toml: str, environment: str) -> set[str]:
+        found = {*system.parse_settings(toml), *system.parse_variables(environment)} - {"MINIDYNAMO_COMPATIBLE_WITH"}
+        return {"backup.store" if name == "MINIDYNAMO_BACKUP_STORE" else name for name in found}
+
+    if lost := names(read(SETTINGS), read(VARIABLES)) - names(settings, variables):
+        raise Refusal(f"the inventory lacks {', '.join(sorted(lost))}: add that, or remove it from the files in {ETC}")
+
+
+def unpack(wanted: str) -> None:
+    if read(system.UNPACKED_DIGEST) == wanted:
+        return
+    system.UNPACKED_DIGEST.unlink(missing_ok=True)
+    if digest(system.PACKAGE.read_bytes()) != wanted:
+        raise Refusal("the package has changed during this run: run this again")
+    shutil.rmtree(UNPACKED, ignore_errors=True)
+    run("dpkg-deb", "--raw-extract", system.PACKAGE, UNPACKED)
+    tool = next(filter(system.is_current, (NEW_BINARY, system.TOOL, system.BINARY)), None)
+    if not tool:
+        raise Refusal("this package is only for a way back: name the package of the collection's release")
+    write(system.TOOL, tool.read_bytes(), 0o755)
+    write(system.UNPACKED_DIGEST, wanted)
+
+
+def check(machine: Machine, settings: str, keys: dict[str, bytes]) -> None:
+    for name, content in keys.items():
+        write(STAGED / "keys" / name, content, 0o600)
+        # A setting may name a file that arrives with the keys.
+        settings = settings.replace(f'"{ETC / name}"', f'"{STAGED / "keys" / name}"')
+    trial = STAGED / "minidynamo_settings"
+    write(trial, settings)
+    system.check_settings(NEW_BINARY, machine.role, trial, STAGED / VARIABLES.name, STAGED / "keys")
+
+
+def stage(machine: Machine, given: Json) -> Json:
+    files = {SETTINGS: given["settings"], UNIT: given["unit"], VARIABLES: given["variables"]}
+    if machine.zookeeper_id:
+        files[ZOO_CFG] = given["zoo_cfg"]
+    keys = {name: base64.b64decode(text) for name, text in given["key_files"].items() if text is not None}
+    removed = [name for name in given["key_files"] if name not in keys and (ETC / name).exists()]
+    if machine.backup_dir and not os.path.isdir(machine.backup_dir):
+        raise Refusal(f"the backup store {machine.backup_dir} is no directory: mount it")
+    if identity_in(machine.data_dir) and not UNIT.exists():
+        check_adoption(given["settings"], given["variables"])
+
+    if not given["check_mode"]:
+        unpack(given["package"])
+        shutil.rmtree(STAGED, ignore_errors=True)
+        for path, text in files.items():
+            write(STAGED / path.name, text, 0o600)
+        write(STAGED / "removed.json", json.dumps(removed))
+        check(machine, given["settings"], keys)
+
+    pending = removed + [name for name, content in keys.items() if differs(ETC / name, content)]
+    changed_files = [] if given["drained"] else [path for path, text in files.items() if differs(path, text)]
+    pending += map(str, changed_files)
+    if not given["drained"]:
+        services = [SERVER, ZOOKEEPER] if machine.zookeeper_id else [SERVER]
+        pending += [f"{it.name}.service" for it in services if it.is_outdated() or not it.is_enabled()]
+        if read(system.UNPACKED_DIGEST) != given["package"] or not system.has_staged_package():
+            pending.append("the package")
+    diff = [{"prepared": f"{machine.address} gets: {', '.join(pending)}"}]
+    for path in changed_files:
+        if path != VARIABLES:
+            diff.append({"before_header": str(path), "before": read(path), "after": files[path]})
+    return {"changed": bool(pending), "pending": pending, "diff": diff}
+
+
+if __name__ == "__main__":
+    texts: Json = {name: {"required": True} for name in ("package", "settings", "unit", "zoo_cfg")}
+    secrets = {"variables": {"no_log": True}, "key_files": {"type": "dict", "no_log": True}}
+    serve(stage, texts | secrets | {"drained": {"type": "bool"}})

@@ -1,0 +1,250 @@
+"""The steps that change a server's machine. Each looks at the machine first, so it is safe to repeat.
+
+The permission, the stop and the start are in one step. So the machine finishes them even if Ansible is killed.
+"""
+
+import json
+import os
+import shutil
+from contextlib import suppress
+from pathlib import Path
+
+from ..module_utils import system
+from ..module_utils.common import Json, Refusal, differs, files_below, key_digests, read, write
+from ..module_utils.machine import Machine, serve
+from ..module_utils.system import ETC, SERVER, SETTINGS, STAGED, UNIT, VARIABLES, ZOO_CFG, ZOOKEEPER, Service
+
+# The variable for the way back comes first. The unit comes last, because it marks an adopted machine.
+SERVER_FILES = {VARIABLES: 0o600, SETTINGS: 0o644, UNIT: 0o644}
+JAVA = {"default-jre-headless": "/usr/bin/java", "libzookeeper-java": "/usr/share/java/zookeeper.jar"}
+MAX_FAILED_STARTS = 3
+# Routers read their keys every 10 s, and then tell each other.
+KEYS_TIMEOUT = 60
+
+
+def staged(path: Path) -> bytes:
+    return (STAGED / path.name).read_bytes()
+
+
+def await_service(machine: Machine, service: Service) -> None:
+    """Ends early if the service keeps failing."""
+    limit = int(service.show("NRestarts")) + MAX_FAILED_STARTS
+
+    def keeps_failing() -> bool:
+        return int(service.show("NRestarts")) >= limit
+
+    def attempt() -> None:
+        trouble = machine.trouble() if service is SERVER else not system.zookeeper_mode() and "it is in no majority"
+        if trouble and not keeps_failing():
+            raise Refusal(f"{trouble}: see `journalctl -u {service.name}`")
+
+    machine.until(service.name, attempt)
+    if keeps_failing():
+        raise Refusal(f"{service.name} does not start: {service.last_words()}")
+
+
+def install_keys(machine: Machine, _given: Json) -> bool:
+    missing = [name for name, file in JAVA.items() if machine.zookeeper_id and not os.path.exists(file)]
+    # The package creates the group that may read the keys.
+    if not system.installed_version() and not SERVER.runs():
+        write(VARIABLES, staged(VARIABLES), SERVER_FILES[VARIABLES])
+        missing.append(str(system.PACKAGE))
+    if missing:
+        system.install(*missing)
+
+    seen = {*read(system.SEEN_KEYS).split(), *key_digests(read(ETC / "keys.toml"))}
+    write(system.SEEN_KEYS, "\n".join(sorted(seen)), 0o600)
+    files, changed = files_below(STAGED / "keys"), False
+    # keys.toml names other files, so it comes last.
+    for name in sorted(files, key=lambda name: name == "keys.toml"):
+        changed |= write(ETC / name, files[name], 0o644 if name == "ca.pem" else 0o640, "minidynamo")
+    for name in json.loads(read(STAGED / "removed.json")):
+        (ETC / name).unlink(missing_ok=True)
+        changed = True
+    if changed and SERVER.show("ActiveState") == "active":
+        SERVER.do("reload")
+    return changed or bool(missing)
+
+
+def restart_zookeeper(machine: Machine, with_staged: bool) -> None:
+    ZOOKEEPER.do("stop")
+    if with_staged:
+        write(system.ZOOKEEPER_DATA / "myid", f"{machine.zookeeper_id}\n")
+        write(ZOO_CFG, staged(ZOO_CFG))
+    ZOOKEEPER.start()
+
+
+def prepare_directories(machine: Machine) -> None:
+    """Gives new directories to the server. Backups must not land on the local disk if their mount is missing."""
+    os.makedirs(machine.data_dir, mode=0o750, exist_ok=True)
+    for folder in [machine.data_dir, *filter(os.path.ismount, [machine.backup_dir])]:
+        # A file server may refuse root. The last step then reports a store that the server can't write.
+        with suppress(PermissionError):
+            if os.stat(folder).st_uid == 0 and set(os.listdir(folder)) <= {"lost+found"}:
+                shutil.chown(folder, "minidynamo", "minidynamo")
+
+
+def restart_server(machine: Machine, with_staged: bool) -> None:
+    SERVER.do("stop")
+    if with_staged:
+        for path, mode in SERVER_FILES.items():
+            write(path, staged(path), mode)
+        if not system.has_staged_package():
+            system.install(system.PACKAGE, update=False)
+        prepare_directories(machine)
+    SERVER.start()
+
+
+def start_zookeeper(machine: Machine, given: Json) -> bool:
+    # After a failed set-up, a member may still wait for wrong addresses.
+    if stopped := not (ZOOKEEPER.runs() and system.zookeeper_has_data()):
+        restart_zookeeper(machine, given["staged"])
+    return stopped
+
+
+def start_server(machine: Machine, given: Json) -> bool:
+    if machine.zookeeper_id:
+        await_service(machine, ZOOKEEPER)
+    # A server that keeps failing has a process now and then.
+    if stopped := not SERVER.runs() or bool(machine.trouble()):
+        restart_server(machine, given["staged"])
+    return stopped
+
+
+def wait(machine: Machine, _given: Json) -> bool:
+    if machine.zookeeper_id:
+        await_service(machine, ZOOKEEPER)
+    await_service(machine, SERVER)
+    machine.release()
+    return False
+
+
+def restart_with_hold(machine: Machine, given: Json, *, zookeeper: bool, server: bool, with_staged: bool) -> None:
+    """ZooKeeper comes first, because the hold ends when the new server has caught up."""
+    try:
+        if zookeeper or server:
+            machine.hold(given["allow_downtime"])
+        if zookeeper:
+            restart_zookeeper(machine, with_staged)
+            await_service(machine, ZOOKEEPER)
+        if zookeeper and server:
+            # Another machine may have failed meanwhile.
+            machine.hold()
+        if server:
+            restart_server(machine, with_staged)
+        wait(machine, given)
+    finally:
+        machine.release()
+
+
+def update(machine: Machine, given: Json) -> bool:
+    disabled = [it for it in ([SERVER, ZOOKEEPER] if machine.zookeeper_id else [SERVER]) if not it.is_enabled()]
+    for service in disabled:
+        service.do("enable")
+    zookeeper = bool(machine.zookeeper_id) and (differs(ZOO_CFG, staged(ZOO_CFG)) or ZOOKEEPER.is_outdated())
+    server = any(differs(path, staged(path)) for path in SERVER_FILES)
+    server = server or SERVER.is_outdated() or not system.has_staged_package()
+    restart_with_hold(machine, given, zookeeper=zookeeper, server=server, with_staged=True)
+    return zookeeper or server or bool(disabled)
+
+
+def check_restart(machine: Machine) -> None:
+    if not system.TOOL.exists() and not system.is_current(system.BINARY):
+        raise Refusal("this release can't tell whether a machine may stop: upgrade with minidynamo.cluster.apply")
+    system.check_settings(system.BINARY, machine.role, SETTINGS, VARIABLES, ETC)
+
+
+def restart(machine: Machine, given: Json) -> bool:
+    check_restart(machine)
+    restart_with_hold(machine, given, zookeeper=bool(machine.zookeeper_id), server=True, with_staged=False)
+    return True
+
+
+def prepare_reboot(machine: Machine, given: Json) -> bool:
+    check_restart(machine)
+    machine.hold(given["allow_downtime"])
+    return False
+
+
+def check_way_back(machine: Machine, _given: Json) -> bool:
+    """The last release would accept a revoked key that is in a file, and serve from a replica with wrong content."""
+    machine.routers = [machine.address]
+    machine.until("equal keys without a revoked one", lambda: machine.ask("status", "--check-keys"), KEYS_TIMEOUT)
+    if "WRONG CONTENT" in machine.ask("status"):
+        raise Refusal("a replica has WRONG CONTENT: go back when `minidynamo status` shows none")
+    if json.loads(machine.ask("status", "--output", "json")).get("upgrade") in ("unfinished", "finished"):
+        raise Refusal("the way back is closed: name the newer package again")
+    return False
+
+
+def retire(machine: Machine, service: Service) -> bool:
+    changed = service.runs() or service.is_enabled()
+    try:
+        if service.runs():
+            machine.hold()
+        if changed:
+            service.do("disable", "--now")
+    finally:
+        machine.release()
+    return changed
+
+
+def retire_zookeeper(machine: Machine, _given: Json) -> bool:
+    # The routers of new machines don't run yet.
+    if SERVER.runs():
+        machine.routers = [machine.address]
+    return retire(machine, ZOOKEEPER)
+
+
+def nodes_at(machine: Machine, addresses: list[str]) -> list[Json]:
+    return [node for node in machine.nodes() if node["host"] in addresses]
+
+
+def forget(machine: Machine, given: Json) -> bool:
+    """The cluster refuses that for some seconds after a node has stopped."""
+    addresses = given["addresses"]
+    changed = bool(nodes_at(machine, addresses))
+    machine.until("forget-node", lambda: [machine.ask("forget-node", it["id"]) for it in nodes_at(machine, addresses)])
+    status = ("status", "--check", "--output", "json")
+    machine.until("new replicas", lambda: not json.loads(machine.ask(*status))["under_replicated_shards"])
+    return changed
+
+
+def drain(machine: Machine, _given: Json) -> bool:
+    nodes = nodes_at(machine, [machine.address])
+    for node in nodes:
+        machine.ask("drain-node", node["id"])
+    machine.until("the drain", lambda: not any(node["placed"] for node in nodes_at(machine, [machine.address])))
+    return bool(nodes)
+
+
+def retire_server(machine: Machine, _given: Json) -> bool:
+    return retire(machine, SERVER) | forget(machine, {"addresses": [machine.address]})
+
+
+def verify(machine: Machine, _given: Json) -> bool:
+    def attempt() -> None:
+        for router in json.loads(machine.ask("status", "--check", "--check-keys", "--output", "json"))["routers"]:
+            if trouble := router.get("backup_store_trouble"):
+                raise Refusal(f"{router['address']} can't use the backup store: {trouble}")
+
+    machine.until("a sound cluster", attempt, KEYS_TIMEOUT)
+    return False
+
+
+STEPS = {
+    step.__name__: step
+    for step in (
+        *(install_keys, check_way_back, retire_zookeeper, start_zookeeper, start_server, wait, forget, update),
+        *(drain, retire_server, verify, restart, prepare_reboot),
+    )
+}
+ARGUMENTS = {
+    "name": {"choices": list(STEPS), "required": True},
+    "staged": {"type": "bool", "default": False},
+    "allow_downtime": {"type": "bool", "default": False},
+    "addresses": {"type": "list", "elements": "str"},
+}
+
+if __name__ == "__main__":
+    serve(lambda machine, given: {"changed": STEPS[given["name"]](machine, given)}, ARGUMENTS, check_mode=False)

@@ -1,0 +1,230 @@
+"""Compares the inventory with what the machines report. It refuses unsafe changes, and orders the machines."""
+
+import ipaddress
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+
+from ..module_utils.common import FORMAT_OF_LAST_RELEASE, LAST_RELEASE, RELEASE, Json, Refusal, release_of
+
+CHROOT = "minidynamo"
+# The inventory's variables, without `minidynamo_`.
+VARIABLES: dict[str, type | tuple[type, ...]] = {
+    **dict.fromkeys(("package", "certs", "address", "zone", "state"), str),
+    **dict.fromkeys(("settings", "environment"), Mapping),
+    **dict.fromkeys(("zookeeper_id", "timeout"), (int, str)),
+    "names": list,
+}
+FIXED_SETTINGS = {
+    "server": ("address", "advertise", "zookeeper", "zone", "grpc_port", "datanode_port"),
+    "dev": ("nodes", "listen", "port", "zookeeper"),
+    "dynamodb": ("listen",),
+    "security": ("certs",),
+}
+
+
+@dataclass
+class Host:
+    name: str
+    given: Json
+    # The result of the module `probe`. It is empty if the machine did not answer.
+    found: Json
+
+    @property
+    def address(self) -> str:
+        return str(self.given.get("address", self.name))
+
+    @property
+    def state(self) -> str:
+        return str(self.given.get("state", "present"))
+
+    @property
+    def zookeeper_id(self) -> int:
+        return int(self.given.get("zookeeper_id", 0))
+
+    @property
+    def identity(self) -> Json:
+        return dict(self.found.get("identity", {}))
+
+    def section(self, name: str) -> Json:
+        return dict(self.given.get("settings", {}).get(name, {}))
+
+
+def names(hosts: Iterable[Host]) -> str:
+    return ", ".join(host.name for host in hosts)
+
+
+def check_variables(host: Host) -> None:
+    for name, value in host.given.items():
+        if name not in VARIABLES or not isinstance(value, VARIABLES[name]):
+            fault = "has the wrong type" if name in VARIABLES else "is unknown"
+            raise Refusal(f"minidynamo_{name} of {host.name} {fault}: see docs/reference/ansible.md")
+    if host.state not in ("present", "drained", "dead"):
+        raise Refusal(f"{host.name} has the state `{host.state}`: choose present, drained or dead")
+    if str(host.given.get("zookeeper_id", 1)) not in map(str, range(1, 255)):
+        raise Refusal(f"minidynamo_zookeeper_id of {host.name} is invalid: choose a number from 1 to 254")
+    if "MINIDYNAMO_COMPATIBLE_WITH" in host.given.get("environment", {}):
+        raise Refusal("the collection sets MINIDYNAMO_COMPATIBLE_WITH: remove it from minidynamo_environment")
+    for section, settings in host.given.get("settings", {}).items():
+        if not isinstance(settings, Mapping):
+            raise Refusal(f"`{section}` in minidynamo_settings is no section: put it into one, such as `server`")
+        for name in set(settings) & set(FIXED_SETTINGS.get(section, ())):
+            raise Refusal(f"the collection sets {section}.{name}: remove it from minidynamo_settings")
+
+
+class Cluster:
+    def __init__(self, servers: list[Host], balancers: list[Host]) -> None:
+        for host in servers + balancers:
+            check_variables(host)
+        self.servers, self.balancers = servers, balancers
+        self.role = "dev" if len(servers) == 1 else "server"
+        self.staying = [host for host in servers if host.state == "present"]
+        self.answering = [host for host in servers if host.found]
+        self.silent = [host for host in servers if not host.found and host.state != "dead"]
+        self.members = sorted((it for it in self.staying if it.zookeeper_id), key=lambda it: it.zookeeper_id)
+        self.zookeeper = ",".join(f"{host.address}:2281" for host in self.members) + f"/{CHROOT}"
+
+    def check(self) -> None:
+        self.check_inventory()
+        if not self.answering:
+            raise Refusal(f"{names(self.servers)} did not answer: check that ssh reaches them")
+        for host in self.answering:
+            self.check_machine(host)
+        self.check_nodes()
+        # Until a server has joined, ZooKeeper has nothing to lose.
+        if self.role == "server" and any(host.identity.get("cluster") for host in self.servers):
+            self.check_zookeeper()
+
+    def check_inventory(self) -> None:
+        addresses = [host.address for host in self.servers + self.balancers]
+        for host in self.servers:
+            try:
+                ipaddress.IPv4Address(host.address)
+            except ValueError:
+                raise Refusal(f"{host.address} is no IPv4 address: give {host.name} a minidynamo_address") from None
+            if addresses.count(host.address) > 1:
+                raise Refusal(f"{host.address} is listed twice: give each server and balancer its own machine")
+            if host.zookeeper_id and host.state != "present":
+                raise Refusal(f"{host.name} is {host.state}: move its minidynamo_zookeeper_id to another machine")
+            for section in filter(host.section, {"server", "dev", "router", "datanode"} - {self.role}):
+                raise Refusal(f"{host.name} would ignore the settings under `{section}`: put them under `{self.role}`")
+        ids, first = [host.zookeeper_id for host in self.members], self.servers[0]
+        if self.role == "server":
+            if len(ids) < 3 or len(set(ids)) < len(ids):
+                raise Refusal(f"ZooKeeper's members are {ids}: give three servers a different minidynamo_zookeeper_id")
+        elif ids or not self.staying:
+            raise Refusal("a single machine has no minidynamo_zookeeper_id or minidynamo_state: remove that")
+        elif not first.section("backup").get("store"):
+            raise Refusal("a single machine has the only copy of its data: set backup.store in minidynamo_settings")
+        self.check_zones()
+
+    def check_zones(self) -> None:
+        zones = {host.given.get("zone") for host in self.staying}
+        if None in zones and len(zones) > 1:
+            raise Refusal("only some servers have a minidynamo_zone: give one to all")
+        for host in self.balancers:
+            if host.given.get("zone") not in {None, *zones}:
+                raise Refusal(f"no server is in the zone of the balancer {host.name}: correct its minidynamo_zone")
+
+    def check_machine(self, host: Host) -> None:
+        found = host.found
+        if found["missing_mount"]:
+            raise Refusal(f"{found['missing_mount']} is not mounted on {host.name}: mount it")
+        if found["data_elsewhere"]:
+            raise Refusal(f"{host.name} has its data in {found['data_elsewhere']}: name that as data_dir")
+        if found["version"] and release_of(found["version"]) not in (LAST_RELEASE, RELEASE):
+            raise Refusal(f"{host.name} has the unsupported {found['version']}: see docs/operating/upgrading.md")
+        if host.identity.get("role", self.role) != self.role:
+            if self.role == "dev":
+                raise Refusal(f"{host.name} belongs to a cluster of several machines: list them all")
+            raise Refusal(f"{host.name} has the data of a single machine: see docs/operating/one-machine.md")
+        if host.identity and found["zookeeper"] and found["zookeeper"].partition("/")[2] != CHROOT:
+            raise Refusal(f"{host.name} uses {found['zookeeper']}, but the collection knows only the chroot /{CHROOT}")
+
+    def check_nodes(self) -> None:
+        clusters: dict[str, list[Host]] = {}
+        for host in self.answering:
+            if cluster := host.identity.get("cluster"):
+                clusters.setdefault(cluster, []).append(host)
+        if len(clusters) > 1:
+            parts = "; ".join(f"{names(hosts)} to {cluster}" for cluster, hosts in clusters.items())
+            raise Refusal(f"the machines belong to different clusters ({parts}): list only those of one")
+        states = {host.address: host.state for host in self.servers}
+        for host in self.answering if self.role == "server" else []:
+            for address, reachable in host.found["nodes"].items():
+                if address not in states:
+                    raise Refusal(f"the inventory lacks the server {address}: list it, if need be as drained or dead")
+                if reachable and states[address] == "dead":
+                    raise Refusal(f"{address} is listed as dead, but it runs: turn it off, or list it as drained")
+
+    def check_zookeeper(self) -> None:
+        """Two empty members could elect each other, and two changed ones could form a second majority."""
+        empty = [host for host in self.members if host.found and not host.found["zookeeper_has_data"]]
+        if len(empty) > 1:
+            raise Refusal(
+                f"{names(empty)} would be new ZooKeeper members: change one member in a run, or see "
+                "docs/operating/troubleshooting.md#zookeeper-has-lost-its-data"
+            )
+        wanted = {str(host.zookeeper_id): host.address for host in self.members}
+        changed = {str(host.zookeeper_id) for host in empty}
+        for host in self.members:
+            if not host.found.get("zookeeper_has_data"):
+                continue
+            if host.found["zookeeper_id"] != host.zookeeper_id:
+                raise Refusal(f"{host.name} is ZooKeeper's member {host.found['zookeeper_id']}: give it that id")
+            for gone in host.found["members"].keys() - wanted.keys():
+                raise Refusal(f"the inventory lacks ZooKeeper's member {gone}: give that id to a machine")
+            for unknown in set(host.found["members"].values()) - {it.address for it in self.servers}:
+                raise Refusal(f"the inventory lacks ZooKeeper's machine {unknown}: list it, if need be as dead")
+            changed |= {number for number in wanted if host.found["members"].get(number) != wanted[number]}
+        if len(changed) > 1:
+            raise Refusal(f"ZooKeeper's members {', '.join(sorted(changed))} would change: change one member in a run")
+
+    def check_restart(self) -> None:
+        if self.silent:
+            raise Refusal(f"{names(self.silent)} did not answer, so nothing was stopped: start or replace it")
+        if new := [it for it in self.staying if not it.identity or it.found["zookeeper"] not in ("", self.zookeeper)]:
+            raise Refusal(f"the inventory has changes for {names(new)}: run minidynamo.cluster.apply first")
+
+    def order(self) -> list[Host]:
+        """A sick machine costs no majority when it stops. With the leader last, ZooKeeper holds only one election."""
+        return sorted(self.answering, key=lambda it: (it.found["healthy"], it.found["zookeeper_mode"] == "leader"))
+
+    def routers(self) -> dict[str, list[str]]:
+        """The routers that each machine asks. One with an old list of members would miss ZooKeeper's new one."""
+        staying = [host for host in self.order() if host in self.staying]
+        informed = [it for it in staying if it.found["zookeeper"] == self.zookeeper or not it.found["server_runs"]]
+        routers = {host.name: [it.address for it in staying] for host in self.answering}
+        for turn, host in enumerate(staying):
+            routers[host.name] = sorted({it.address for it in informed + staying[:turn] or staying})
+        return routers
+
+    def upgrade(self, version: str, finish: bool) -> Json:
+        """Says which machines keep a way back, and which take it. Their directories' formats decide that."""
+        if release_of(version) not in (LAST_RELEASE, RELEASE):
+            raise Refusal(f"this collection can't install {version}: use the collection of that release")
+        old = [it for it in self.answering if it.identity and it.identity["format"] <= FORMAT_OF_LAST_RELEASE]
+        final = [it for it in self.answering if it.identity and it not in old]
+        is_back = release_of(version) == LAST_RELEASE
+        if is_back and final:
+            raise Refusal(f"the way back to {version} is closed on {names(final)}: name the newer package")
+        if is_back and finish:
+            raise Refusal(f"finish_upgrade needs a newer package than {version}: name that")
+        # A new machine must not close the way back.
+        compatible = [] if finish else self.staying if old and not final else [it for it in old if it in self.staying]
+        upgraded = [it for it in self.answering if release_of(it.found["version"]) == RELEASE and it.found["nodes"]]
+        return {
+            "compatible_with": {host.name: "{}.{}.0".format(*LAST_RELEASE) for host in compatible},
+            "going_back": [host.name for host in upgraded if is_back],
+        }
+
+    def plan(self) -> Json:
+        return {
+            "order": [host.name for host in self.order()],
+            "routers": self.routers(),
+            "silent_servers": [host.name for host in self.silent],
+            "drained": [host.name for host in self.servers if host.state == "drained"],
+            "dead": [host.address for host in self.servers if host.state == "dead"],
+            "members": [[host.zookeeper_id, host.address] for host in self.members],
+            "zookeeper": self.zookeeper,
+            "backends": [{"address": host.address, "zone": host.given.get("zone", "")} for host in self.staying],
+        }

@@ -1,0 +1,125 @@
+"""The decisions of the Ansible collection, without Ansible or machines."""
+
+import sys
+import tomllib
+from pathlib import Path
+
+import pytest
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "ansible"))
+from plugins.filter.files import quote_variable, to_toml
+from plugins.module_utils.common import Refusal, key_digests, write
+from plugins.module_utils.system import parse_variables
+from plugins.plugin_utils.cluster import Cluster, Host
+from plugins.plugin_utils.keys import Folder
+
+MEMBERS = {str(number): f"10.0.0.{number}" for number in (1, 2, 3)}
+SOUND = {
+    "version": "0.5.0",
+    "identity": {"role": "server", "cluster": "a", "format": 5},
+    "data_elsewhere": "",
+    "missing_mount": "",
+    "server_runs": True,
+    "healthy": True,
+    "nodes": dict.fromkeys(MEMBERS.values(), True),
+    "zookeeper": "10.0.0.1:2281,10.0.0.2:2281,10.0.0.3:2281/minidynamo",
+    "zookeeper_mode": "follower",
+    "zookeeper_has_data": True,
+    "members": MEMBERS,
+}
+EMPTY = {name: type(value)() for name, value in SOUND.items()}
+OLD = {"identity": SOUND["identity"] | {"format": 4}}
+
+
+def server(number, found=(), **given):
+    return Host(f"10.0.0.{number}", given, {} if found is None else SOUND | {"zookeeper_id": number} | dict(found))
+
+
+def member(number, found=(), **given):
+    return server(number, found, zookeeper_id=number, **given)
+
+
+def cluster(*changed):
+    """Three sound members, of which `changed` replaces some."""
+    return Cluster(list({host.name: host for host in [*map(member, (1, 2, 3)), *changed]}.values()), [])
+
+
+@pytest.mark.parametrize(
+    ("changed", "cause"),
+    [
+        ([member(1, setings={})], "minidynamo_setings of 10.0.0.1 is unknown"),
+        ([member(1, names="db")], "wrong type"),
+        ([member(1, address="db1")], "no IPv4 address"),
+        ([member(1, address="10.0.0.2")], "listed twice"),
+        ([member(1, zone="west")], "only some servers"),
+        ([member(1, state="dead")], "move its minidynamo_zookeeper_id"),
+        ([member(1, settings={"server": {"zookeeper": "x"}})], "the collection sets server.zookeeper"),
+        ([member(1, settings={"dev": {"data_mount": "/data"}})], "would ignore"),
+        ([member(1, {"missing_mount": "/data"})], "not mounted"),
+        ([member(1, {"data_elsewhere": "/data"})], "has its data in /data"),
+        ([member(1, {"version": "0.3.0"})], "unsupported 0.3.0"),
+        ([member(1, {"zookeeper": "10.0.0.1:2281/other"})], "chroot"),
+        ([member(1, {"nodes": {"10.0.0.4": False}})], "lacks the server 10.0.0.4"),
+        ([server(4, {"identity": {"cluster": "b"}})], "different clusters"),
+        ([server(1)], "give three servers"),
+        ([server(1, zookeeper_id=2), server(2, zookeeper_id=1)], "give it that id"),
+        ([server(1), member(4, EMPTY)], "lacks ZooKeeper's member 1"),
+        ([server(1, None, state="dead"), server(4, EMPTY, zookeeper_id=1)], "but it runs"),
+        ([member(1, EMPTY), member(2, EMPTY)], "would be new ZooKeeper members"),
+        ([member(4), member(5, EMPTY)], "members 4, 5 would change"),
+    ],
+)
+def test_a_refusal_names_its_cause(changed, cause):
+    with pytest.raises(Refusal, match=cause):
+        cluster(*changed).check()
+
+
+@pytest.mark.parametrize("empty", [(), (1,), (4,), (1, 2, 3)])
+def test_one_member_or_all_may_be_new(empty):
+    cluster(*(member(number, EMPTY) for number in empty)).check()
+
+
+def test_a_single_machine_needs_a_backup_store():
+    with pytest.raises(Refusal, match="backup.store"):
+        Cluster([server(1, EMPTY)], []).check()
+
+
+def test_sick_machines_come_first_and_the_leader_last():
+    plan = cluster(member(1, {"zookeeper_mode": "leader"}), member(3, {"healthy": False})).plan()
+    assert plan["order"] == ["10.0.0.3", "10.0.0.2", "10.0.0.1"]
+
+
+def test_only_routers_that_know_the_new_member_are_asked():
+    routers = cluster(server(1, None, state="dead"), server(5, EMPTY, zookeeper_id=1)).routers()
+    assert (routers["10.0.0.2"], routers["10.0.0.3"]) == (["10.0.0.5"], ["10.0.0.2", "10.0.0.5"])
+
+
+def test_only_the_operator_closes_the_way_back():
+    growing = cluster(member(1, OLD), member(2, OLD), member(3, OLD), server(4, EMPTY))
+    assert len(growing.upgrade("0.5.0", finish=False)["compatible_with"]) == 4
+    assert not growing.upgrade("0.5.0", finish=True)["compatible_with"]
+    assert cluster(member(1, OLD)).upgrade("0.5.0", finish=False)["compatible_with"] == {"10.0.0.1": "0.4.0"}
+    with pytest.raises(Refusal, match="is closed on 10.0.0.2, 10.0.0.3"):
+        cluster(member(1, OLD)).upgrade("0.4.0", finish=False)
+
+
+def test_an_old_folder_or_an_old_file_of_keys_is_refused(tmp_path):
+    old, new = Folder(tmp_path / "old"), Folder(tmp_path / "new")
+    leaked = 'secret = "leaked"'
+    for folder, text in ((old, leaked), (new, leaked), (new, 'secret = "fresh"')):
+        write(folder.cluster / "keys.toml", text)
+        folder.record()
+    new.check(server(1, {"files": old.digests(), "removed_keys": []}), overwrite=False)
+    machine = server(1, {"files": new.digests(), "removed_keys": key_digests(leaked)})
+    write(new.cluster / "keys.toml", leaked)
+    for folder, cause in ((old, "is older"), (new, "revoked key"), (Folder(tmp_path), "has none")):
+        with pytest.raises(Refusal, match=cause):
+            folder.check(machine, overwrite=False)
+    old.check(machine, overwrite=True)
+
+
+def test_settings_and_variables_keep_their_values():
+    text = "a \"b\" \\ $c 'ä' #"
+    settings = {"server": {"workers": 2}, "functions": {"a.b": {"tables": ["x*"], "url": text}}, "x": {"y": True}}
+    assert tomllib.loads(to_toml(settings)) == settings
+    assert parse_variables(f"A={quote_variable(text)}\n") == {"A": text}
