@@ -353,7 +353,7 @@ groups:
         annotations:
           summary: A ZooKeeper server is down
           description: "`minidynamo status` names it. Start it, or replace it."
-          manual: docs/operating/three-machines.md#replacing-a-dead-machine
+          manual: docs/reference/ansible.md#replacing-a-dead-machine
 
       - alert: MinidynamoZooKeeperCertificateExpires
         expr: min by (cluster, namespace) (minidynamo_zookeeper_certificate_expiry_timestamp_seconds) - time() < 30 * 86400

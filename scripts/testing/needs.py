@@ -27,6 +27,7 @@ GROUPS = {
     "runners": ["minidynamo/e2e (policies|runners)::"],
     "chromium": ["minidynamo/e2e console::"],
     "haproxy": ["minidynamo/e2e three_machines::"],
+    "machines": ["minidynamo/e2e three_machines::"],
     "garage": ["minidynamo/e2e backups::.*_s3_"],
     "helm": ["minidynamo/e2e pods::"],
     "promtool": ["minidynamo/checks references::monitoring::promtool_"],

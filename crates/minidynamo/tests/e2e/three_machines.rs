@@ -1,34 +1,53 @@
-//! Runs the commands of docs/operating/three-machines.md and docs/operating/three-regions.md as written, on machines
-//! made of namespaces.
+//! Runs the Ansible collection as the manual describes it, on machines with systemd and sshd in namespaces.
 //!
 //! The tests themselves are in the folder `three_machines`, because their client is boto3.
 
 use std::path::Path;
 
-use crate::support::{BINARY, Output, Scale};
+use crate::support::{BINARY, Output};
 
 /// The exit code of a script if this user or kernel can't create the machines.
 const SKIPPED: i32 = 77;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_page_leads_to_a_cluster_that_survives_a_dead_machine_and_admits_no_stranger() {
-    let machines = Scale::from_environment().count(3, 4);
-    run("check.py", (machines == 4).then_some("--all")).await;
+    run("check.py").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn three_regions_keep_their_writes_when_one_is_cut_off_or_replaced() {
-    run("regions.py", None).await;
+#[ignore = "it takes minutes, so scripts/soak runs it"]
+async fn the_collection_changes_a_cluster_without_a_failed_request() {
+    run("changes.py").await;
 }
 
-async fn run(script: &str, flag: Option<&str>) {
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "it takes minutes, so scripts/soak runs it"]
+async fn bad_input_and_killed_runs_cost_no_majority() {
+    run("mishaps.py").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "it takes minutes, so scripts/soak runs it"]
+async fn one_machine_grows_to_three() {
+    run("one_machine.py").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "it takes minutes, so scripts/soak runs it"]
+async fn three_regions_keep_their_writes_when_one_is_cut_off_or_replaced() {
+    run("regions.py").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "it needs the last release, which scripts/upgrade builds"]
+async fn a_cluster_is_upgraded_by_the_collection_and_goes_back() {
+    run("adoption.py").await;
+}
+
+async fn run(script: &str) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/three_machines");
     let mut python = tokio::process::Command::new("python3");
-    python
-        .arg("-B")
-        .arg(folder.join(script))
-        .arg(BINARY)
-        .args(flag);
+    python.arg("-B").arg(folder.join(script)).arg(BINARY);
     // The program has its own time limit, at which it prints the logs.
     let output = Output::from(python.kill_on_drop(true).output().await.unwrap());
     if output.code == SKIPPED {

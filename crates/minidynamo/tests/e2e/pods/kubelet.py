@@ -17,8 +17,7 @@ import uuid
 from typing import Any
 
 import network
-from machines import SITE, shell
-from stand_ins import QUICK_JAVA
+from machines import QUICK_JAVA, SITE, shell
 
 Object = dict[str, Any]
 # The files of each Secret and ConfigMap.

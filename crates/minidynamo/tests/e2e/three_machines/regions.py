@@ -1,16 +1,15 @@
-"""Runs the commands of docs/operating/three-regions.md as written. One region is cut off, returns, and is replaced.
+"""Follows docs/operating/three-regions.md. One region is cut off, returns, and is replaced.
 
-Usage: as check.py. The network has no delay: bench/regions and the simulation count the round trips.
+The network has no delay: bench/regions and the simulation count the round trips.
 """
 
 import re
 import sys
-from pathlib import Path
 
-import check
-from check import ROOT, TABLE, BotoCoreError, ClientError, Reader, client, key_in, say, until
+from lab import SERVERS, TABLE, BotoCoreError, ClientError, Lab, Load, blocks, client, key_in, main, say, until, yaml
 from machines import Machine
 
+PAGE = "operating/three-regions.md"
 REGIONS = ("eu-west-1", "eu-central-1", "eu-north-1")
 
 
@@ -34,53 +33,46 @@ def assert_zones(status: str, servers: list[Machine]) -> None:
         assert re.search(f"^{server.address}:7500 .*{region}", status, re.MULTILINE), status
 
 
-def cut(server: Machine, address: str) -> None:
-    """Its packets to this address go to a card that does not exist. Its clients still reach it."""
-    server.run(f"ip neighbour replace {address} lladdr 02:00:00:00:00:ff dev eth0")
-
-
 def names_only_the_link(status: str) -> bool:
     link = re.search(f"in zone {REGIONS[1]} and .* in zone {REGIONS[0]} can't reach each other", status)
     return bool(link) and "every shard can serve" in status and "LOST" not in status
 
 
-def follow_page(binary: Path, reader: Reader, servers: list[Machine], _balancer: Machine) -> None:
-    check.build_and_boot(binary, servers)
-    check.prepare_machines(reader, servers)
-    reader.open((ROOT / "docs/operating/three-regions.md").read_text())
-    reader.follow("Name the regions")
-    assert_zones(reader.follow("Start the servers"), servers)
-    reader.follow("Give a table a home")
-    assert "first-order" in reader.follow("Connect your programs")
+def follow_page(lab: Lab) -> None:
+    lab.inventory |= yaml.safe_load(blocks(PAGE, "yaml")[0])
+    lab.set_up()
+    assert_zones(lab.db("status"), lab.servers)
+    [give_a_home] = blocks(PAGE, "sh")
+    lab.db(give_a_home.removeprefix("minidynamo"))
+    (home, second, third), orders = lab.servers, {f"order-{number}" for number in range(40)}
+    until(lambda: write(home, {"first-order"}))
+    assert read(third, consistent=True) == {"first-order"}
 
-    home, orders = servers[0], {f"order-{number}" for number in range(40)}
-    others = [server.address for server in servers[1:]]
     say("cutting one link")
-    cut(home, others[0])
-    at_home = "env -u MINIDYNAMO_KEY minidynamo --certs certs/cluster --router https://$M1:7400"
-    until(lambda: names_only_the_link(reader.type(f"{at_home} status || true")))
-    reader.type("until db scan shop-new; do db create-table shop-new --key id:S || sleep 1; done")
+    home.cut(second.address)
+    until(lambda: names_only_the_link(lab.db("status || true")))
+    until(lambda: "available" in lab.db("create-table shop-new --key id:S --if-not-exists || true"))
+    load = Load()
     say("cutting the home off")
-    cut(home, others[1])
+    home.cut(third.address)
+    say(f"its balancer's clients succeed again after {load.await_successes():.1f} s")
     assert not write(home, {"unconfirmed"})
-    until(lambda: write(servers[1], orders))
-    assert read(home, consistent=False) == {"first-order"}
-    for other in others:
-        home.run(f"ip neighbour delete {other} dev eth0")
-    reader.follow("lost for an hour")
-    assert read(home, consistent=True) > orders
+    until(lambda: write(second, orders))
+    assert read(home, consistent=False) & (orders | {"first-order"}) == {"first-order"}
+    home.mend()
     until(lambda: write(home, {"last-order"}))
+    assert read(home, consistent=True) > orders
 
     home.kill()
-    servers[0] = check.new_server(check.REPLACEMENT)
-    servers[0].boot()
-    reader.follow("lost for good")
-    assert_zones(reader.follow("lost for good"), servers)
-    assert read(servers[0], consistent=True) >= orders | {"first-order", "last-order"}
-    assert not reader.blocks, reader.blocks
-    assert not any("panicked" in server.journals()["minidynamo"] for server in [home, *servers])
-    say("passed")
+    load.report("a region is cut off, returns and dies", may_fail=True)
+    lab.hosts["10.0.0.5"], lab.hosts[SERVERS[0]] = lab.hosts[SERVERS[0]], {"minidynamo_state": "dead"}
+    lab.boot("10.0.0.5")
+    lab.play()
+    load.report("a region is replaced")
+    load.stop()
+    assert_zones(lab.db("status"), [lab.servers[-1], second, third])
+    assert read(lab.servers[-1], consistent=True) >= orders | {"first-order", "last-order"}
 
 
 if __name__ == "__main__":
-    sys.exit(check.main(follow_page))
+    sys.exit(main(follow_page))

@@ -1,0 +1,67 @@
+"""Builds a cluster of the last release by that release's page. The collection adopts it, upgrades it and goes back.
+
+See lab.py. scripts/upgrade builds the last release.
+"""
+
+import re
+import sys
+from unittest.mock import patch
+
+from changes import play_under_load
+from lab import BALANCER, ROOT, SERVERS, SITE, STORE, TABLE, Lab, main, say
+
+COMMIT = (ROOT / "scripts/last-release").read_text().strip()
+OLD_BINARY, OLD = ROOT / "target/releases" / COMMIT, SITE / "old"
+
+
+def set_up_by_hand(lab):
+    say("following the last release's page")
+    lab.pack(OLD_BINARY, OLD)
+    (OLD / "minidynamo").symlink_to(OLD_BINARY)
+    lab.boot(*SERVERS, BALANCER)
+    page = lab.type(f"git -c safe.directory='*' -C '{ROOT}' show {COMMIT}:docs/operating/three-machines.md")
+    steps = re.findall(r"```sh\n(.*?)```", page.partition("\n## 7.")[0], re.DOTALL)
+    steps.insert(2, f"""echo MINIDYNAMO_BACKUP_STORE={STORE} >backups.env
+        ssh root@$M1 chown minidynamo: /var/backups/minidynamo\n""")
+    # The machines have this computer's Java, which may be from another package.
+    lab.type(f"""cd {OLD}; PATH={OLD}:$PATH\n{"".join(steps).replace(" default-jre-headless", "")}
+        db create-table {TABLE} --key id:S; cp -r certs shop.env ~
+        ansible-galaxy collection install ~/minidynamo-cluster-*.tar.gz""")
+
+
+def check_release(lab, package):
+    assert {server.run("minidynamo --version").split()[1] for server in lab.servers} == {package.name.split("_")[1]}
+
+
+def adopt(lab):
+    with patch.dict(lab.settings, clear=True):
+        lab.refuses("the inventory lacks backup.store")
+    play_under_load(lab, "an adoption with an upgrade")
+    check_release(lab, lab.package)
+    assert lab.status()["upgrade"] == "reversible"
+    assert lab.machines[BALANCER].run("grep -c '^listen minidynamo' /etc/haproxy/haproxy.cfg") == "1\n"
+
+
+def go_back(lab):
+    [old] = OLD.glob("*.deb")
+    with patch.dict(lab.variables, minidynamo_package=str(old)):
+        lab.refuses("would not start with these settings")
+        with patch.dict(lab.settings, backup={"store": STORE}):
+            play_under_load(lab, "the way back")
+            check_release(lab, old)
+            lab.check_second_run()
+
+
+def upgrade_for_good(lab):
+    play_under_load(lab, "an upgrade")
+    play_under_load(lab, "the end of the upgrade", "apply -e finish_upgrade=true")
+    assert lab.status()["upgrade"] == "finished"
+    with patch.dict(lab.variables, minidynamo_package=str(next(OLD.glob("*.deb")))):
+        lab.refuses("is closed")
+
+
+if __name__ == "__main__":
+    if not OLD_BINARY.exists():
+        print("it needs the last release, which scripts/upgrade builds")
+        sys.exit(77)
+    sys.exit(main(set_up_by_hand, adopt, go_back, upgrade_for_good, Lab.check_second_run))

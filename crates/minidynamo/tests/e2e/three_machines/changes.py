@@ -1,0 +1,92 @@
+"""Runs the operations of docs/reference/ansible.md under load. See lab.py."""
+
+import json
+import re
+import ssl
+import sys
+
+from lab import CERTS, HOME, SERVERS, Lab, Load, blocks, main, until, yaml, zookeeper_mode
+from strangers import served_certificate
+
+FOURTH, FIFTH, SIXTH = "10.0.0.4", "10.0.0.5", "10.0.0.6"
+
+
+def play_under_load(lab, title, words="apply"):
+    load = Load()
+    lab.play(words)
+    load.report(title)
+    load.stop()
+
+
+def check_members(lab):
+    addresses = sorted(server.address for server in lab.servers)
+    assert sorted(node["address"] for node in lab.status()["nodes"]) == [f"{it}:7500" for it in addresses]
+    [targets] = json.loads((HOME / "prometheus-targets.json").read_text())
+    assert targets["targets"] == [f"{it}:7480" for it in addresses]
+    for server in lab.servers:
+        assert bool(zookeeper_mode(server)) == ("minidynamo_zookeeper_id" in lab.hosts[server.address])
+    until(lambda: not re.search("DOWN|TROUBLE|UNDER-REPLICATED|CAN'T", lab.db("status")))
+
+
+def reboot(lab):
+    def boots():
+        return {server.run("cat /proc/sys/kernel/random/boot_id") for server in lab.servers}
+
+    before = boots()
+    play_under_load(lab, "a rolling reboot", "restart -e reboot=true")
+    assert not boots() & before
+
+
+def renew(lab):
+    before, old = lab.processes(), served_certificate(SERVERS[0], 8000)
+    play_under_load(lab, "a renewal", "apply -e renew=true")
+    new = ssl.PEM_cert_to_DER_cert((CERTS / "cert.pem").read_text())
+    assert new != old and len(lab.processes() - before) == 3, "only ZooKeeper restarts"
+    assert {served_certificate(address, port) for address in SERVERS for port in (2281, 7400, 7500, 8000)} == {new}
+
+
+def replace(lab):
+    lab.machines[SERVERS[0]].kill()
+    lab.hosts.update(yaml.safe_load(blocks("reference/ansible.md", "yaml")[0]))
+    lab.boot(FIFTH)
+    until(lambda: "of 3 ZooKeeper servers DOWN" in lab.db("status || true"))
+    play_under_load(lab, "a replacement")
+    check_members(lab)
+    del lab.hosts[SERVERS[0]]
+
+
+def grow(lab):
+    lab.hosts[FOURTH] = {}
+    lab.boot(FOURTH)
+    play_under_load(lab, "a fourth machine")
+    check_members(lab)
+
+
+def shrink(lab):
+    lab.hosts[FOURTH], lab.hosts[SERVERS[1]] = lab.hosts[SERVERS[1]], {"minidynamo_state": "drained"}
+    play_under_load(lab, "a drain, with a move of its ZooKeeper member")
+    check_members(lab)
+    lab.check_second_run()
+    lab.machines[SERVERS[1]].run("! pgrep -x 'minidynamo|java' && ls /var/lib/minidynamo/identity.json")
+    lab.machines.pop(SERVERS[1]).kill()
+    del lab.hosts[SERVERS[1]]
+
+
+def reinstall(lab):
+    lab.machines.pop(SERVERS[2]).kill()
+    lab.boot(SERVERS[2])
+    until(lambda: "UNDER-REPLICATED" in lab.db("status || true", FOURTH))
+    play_under_load(lab, "an empty machine at the old address")
+    lab.db(f"forget-node {SERVERS[2]}:7500")
+    check_members(lab)
+
+
+def add_a_member(lab):
+    lab.hosts[SIXTH] = {"minidynamo_zookeeper_id": 4}
+    lab.boot(SIXTH)
+    play_under_load(lab, "a fourth ZooKeeper member")
+    check_members(lab)
+
+
+if __name__ == "__main__":
+    sys.exit(main(Lab.set_up, reboot, renew, replace, grow, shrink, reinstall, add_a_member, Lab.check_second_run))
