@@ -8,7 +8,9 @@
     machine: "{{ md_machine }}"
     time: "{{ now().timestamp() }}"
   when: minidynamo_state | default('') != 'dead'
+  # The keys must reach the other machines. The next task ends the run after any other failure.
   ignore_unreachable: true
+  any_errors_fatal: false
   register: md_probe
 
 - name: Compare the inventory, the keys and the machines

@@ -28,6 +28,8 @@ def hosts_of(group: str, variables: Json) -> list[Host]:
         own = variables["hostvars"][name]
         given = {key.removeprefix(PREFIX): own[key] for key in own if key.startswith(PREFIX)}
         found = own.get("md_probe", {})
+        if found.get("failed") and not found.get("unreachable"):
+            raise Refusal(f"{name}: {found.get('msg')}")
         hosts.append(Host(str(name), given, dict(found) if "healthy" in found else {}))
     return hosts
 

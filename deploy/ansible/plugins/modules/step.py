@@ -224,7 +224,8 @@ def retire_server(machine: Machine, _given: Json) -> bool:
 
 def verify(machine: Machine, _given: Json) -> bool:
     def attempt() -> None:
-        for router in json.loads(machine.ask("status", "--check", "--check-keys", "--output", "json"))["routers"]:
+        status = machine.ask("status", "--check", "--same-keys", str(ETC / "keys.toml"), "--output", "json")
+        for router in json.loads(status)["routers"]:
             if trouble := router.get("backup_store_trouble"):
                 raise Refusal(f"{router['address']} can't use the backup store: {trouble}")
 
