@@ -43,12 +43,12 @@ pub(crate) async fn run(admin: &Admin) {
         sleep(every.min(collects_at.saturating_duration_since(Instant::now()))).await;
         let collects = Instant::now() >= collects_at;
         kept.retain(|_| !collects);
-        let others = visit_all(admin, collects.then_some(&mut kept))
-            .await
-            .unwrap_or_else(|error| {
-                warn!(%error, "can't collect the garbage in the backup store now");
-                Vec::new()
-            });
+        let visited = visit_all(admin, collects.then_some(&mut kept)).await;
+        let has_failed = visited.is_err();
+        let others = visited.unwrap_or_else(|error| {
+            warn!(%error, "can't collect the garbage in the backup store now");
+            Vec::new()
+        });
         let report = |(table, error): &(TableId, Error)| {
             let reporter = admin.reports.on_backups(*table, Topic::Collection);
             reporter.trouble(Some(format!("its old files stay: {error}")));
@@ -59,7 +59,7 @@ pub(crate) async fn run(admin: &Admin) {
         if collects {
             // A passing failure of the store should not be reported for long.
             let lasts = |it: &(_, Error)| matches!(&it.1, Error::Archive(it) if it.is_damage());
-            let may_pass = !kept.iter().chain(&others).all(lasts);
+            let may_pass = has_failed || !kept.iter().chain(&others).all(lasts);
             collects_at = Instant::now() + timing.collect_every / if may_pass { 6 } else { 1 };
         }
     }
