@@ -17,6 +17,7 @@ pub mod convert;
 pub mod deadline;
 pub mod error;
 mod file_checks;
+pub mod symptoms;
 
 pub use error::{Error, Reason};
 
@@ -46,3 +47,8 @@ pub const DESCRIPTORS: &[u8] = include_bytes!("generated/descriptors.bin");
 pub const STALE_KEYS: &str = "still uses the old access keys";
 /// The same for routers whose files differ.
 pub const DIFFERENT_KEYS: &str = "these routers have different access keys";
+/// The same for a router whose file has keys that the cluster has revoked.
+pub const REVOKED_KEYS: &str = "its file still has revoked access keys";
+
+/// The version of this build.
+pub const RELEASE: &str = env!("CARGO_PKG_VERSION");

@@ -177,6 +177,42 @@ impl Client {
         .await
     }
 
+    /// Asks whether the cluster keeps serving without some machines.
+    pub async fn ok_to_stop(
+        &self,
+        message: &v1::OkToStopRequest,
+    ) -> Result<v1::OkToStopResponse, Error> {
+        self.admin(Kind::Read, |attempt| {
+            let request = attempt.request(message.clone());
+            async move { attempt.cluster().ok_to_stop(request).await }
+        })
+        .await
+    }
+
+    /// Ends the hold that [`ok_to_stop`](Self::ok_to_stop) gave to this owner.
+    pub async fn release_hold(&self, owner: &str) -> Result<v1::ReleaseHoldResponse, Error> {
+        let message = v1::ReleaseHoldRequest {
+            owner: owner.to_owned(),
+        };
+        self.admin(Kind::Read, |attempt| {
+            let request = attempt.request(message.clone());
+            async move { attempt.cluster().release_hold(request).await }
+        })
+        .await
+    }
+
+    /// Has all routers refuse an access key for good.
+    pub async fn revoke_key(
+        &self,
+        message: &v1::RevokeKeyRequest,
+    ) -> Result<v1::RevokeKeyResponse, Error> {
+        self.admin(Kind::Read, |attempt| {
+            let request = attempt.request(message.clone());
+            async move { attempt.cluster().revoke_key(request).await }
+        })
+        .await
+    }
+
     /// Has a shard's replica move from one data node to another. Returns once the move is recorded.
     pub async fn move_replica(
         &self,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use model::ClusterId;
 
 use crate::embedded::Embedded;
 use crate::{Coordination, Error};
@@ -18,6 +19,27 @@ pub trait Connect: Send + Sync + 'static {
     /// The store's servers as they were last seen. Empty if nothing watches them.
     fn servers(&self) -> Vec<Server> {
         Vec::new()
+    }
+
+    /// Asks each of the store's servers now, also if there is only one.
+    async fn check_servers(&self) -> Vec<Server> {
+        Vec::new()
+    }
+
+    /// When the first of the servers' certificates expires, in seconds since the Unix epoch, and the
+    /// address of that server.
+    fn certificate_expiry(&self) -> Option<(u64, String)> {
+        None
+    }
+
+    /// Where the tree is, if the store can hold several.
+    fn chroot(&self) -> Option<&str> {
+        None
+    }
+
+    /// The cluster in another tree of the same store.
+    async fn cluster_at(&self, _chroot: &str) -> Result<Option<ClusterId>, Error> {
+        Ok(None)
     }
 
     /// Whether the store is a part of this process, so that no other process has a session.

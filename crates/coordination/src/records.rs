@@ -171,6 +171,9 @@ pub struct RouterRecord {
     /// What its version knows.
     #[serde(default)]
     pub level: Level,
+    /// Its version. Empty before 0.5.0.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub release: String,
     /// How it is protected.
     #[serde(default, skip_serializing_if = "RouterSecurity::is_open")]
     pub security: RouterSecurity,
@@ -228,6 +231,9 @@ pub struct RouterSecurity {
     pub tls: bool,
     /// The checksum of its file of access keys, if it has one.
     pub keys: Option<u32>,
+    /// The checksum of the revocations that it obeys, if there are any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revoked: Option<u32>,
     /// What an operator must mend.
     pub warnings: Vec<String>,
 }
@@ -300,6 +306,19 @@ pub struct BackupStoreRecord {
     pub mark: String,
 }
 
+/// At `/maintenance`: the machines that an operator may stop. The default stands for none.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MaintenanceRecord {
+    /// Who may renew and release it.
+    pub owner: String,
+    /// The addresses of their data nodes and ZooKeeper servers.
+    pub addresses: BTreeSet<String>,
+    /// Their data nodes, each with the incarnation that may stop.
+    pub nodes: BTreeMap<NodeId, u64>,
+    /// When it expires, in milliseconds since the Unix epoch.
+    pub until_millis: u64,
+}
+
 /// A record together with its format number.
 #[derive(Serialize)]
 struct Envelope<'a, T> {
@@ -359,6 +378,7 @@ record_in_envelope! {
     RouterRecord: |_, node| matches!(node, Node::Router(_)),
     BackupIdsRecord: |_, node| *node == Node::BackupIds,
     LevelRecord: |_, node| *node == Node::Level,
+    MaintenanceRecord: |_, node| *node == Node::Maintenance,
     KeysUsedRecord: |_, node| *node == Node::KeysUsed,
     NameRecord: |_, node| matches!(node, Node::Name(_)),
     DeletedRecord: |_, node| matches!(node, Node::Tombstones(_)),
@@ -464,6 +484,7 @@ mod tests {
             ),
             (
                 RouterRecord {
+                    release: String::new(),
                     backup_store: None,
                     backup_store_trouble: None,
                     offer: RouterOffer::default(),
@@ -478,6 +499,7 @@ mod tests {
             ),
             (
                 RouterRecord {
+                    release: String::new(),
                     backup_store: None,
                     backup_store_trouble: None,
                     offer: RouterOffer::default(),

@@ -18,6 +18,8 @@
 //! | `/reports/<router>` | ephemeral | [`BackupsRecord`](crate::records::BackupsRecord): one router's part of `/backups`; the first one creates `/reports` |
 //! | `/backup-store` | persistent | [`BackupStoreRecord`](crate::records::BackupStoreRecord); created with the first write to the backup store |
 //! | `/keys-used` | persistent | [`KeysUsedRecord`](crate::records::KeysUsedRecord); created when an access key is first used |
+//! | `/maintenance` | persistent | [`MaintenanceRecord`](crate::records::MaintenanceRecord); created with the first hold, and never deleted |
+//! | `/revoked/<fingerprint>` | persistent | an access key that no router accepts; the first one creates `/revoked` |
 //! | `/jobs/<job>` | persistent | [`Job`](model::job::Job): an export or an import; the first one creates `/jobs`, and each one writes it |
 //! | `/triggers/<uuid>` | persistent | a trigger's settings; the first one creates `/triggers`, and each change writes it |
 //! | `/triggers/<uuid>/state` | persistent | its owner and its health |
@@ -91,6 +93,12 @@ pub enum Node {
     BackupStore,
     /// When access keys were last used.
     KeysUsed,
+    /// Which machines an operator may stop.
+    Maintenance,
+    /// Parent of the revoked keys.
+    Revoked,
+    /// The access key with this fingerprint.
+    RevokedKey(String),
     /// Parent of the jobs.
     Jobs,
     /// An export or an import.
@@ -169,6 +177,9 @@ impl fmt::Display for Node {
             Self::Backups => f.write_str("/backups"),
             Self::BackupStore => f.write_str("/backup-store"),
             Self::KeysUsed => f.write_str("/keys-used"),
+            Self::Maintenance => f.write_str("/maintenance"),
+            Self::Revoked => f.write_str("/revoked"),
+            Self::RevokedKey(fingerprint) => write!(f, "/revoked/{fingerprint}"),
             Self::Reports => f.write_str("/reports"),
             Self::Report(router) => write!(f, "/reports/{router}"),
             Self::Jobs => f.write_str("/jobs"),
@@ -229,6 +240,9 @@ fn parse_components(components: &[&str]) -> Option<Node> {
         ["backups"] => Node::Backups,
         ["backup-store"] => Node::BackupStore,
         ["keys-used"] => Node::KeysUsed,
+        ["maintenance"] => Node::Maintenance,
+        ["revoked"] => Node::Revoked,
+        ["revoked", fingerprint] => Node::RevokedKey(fingerprint.to_owned()),
         ["reports"] => Node::Reports,
         ["reports", router] => Node::Report(router.parse().ok()?),
         ["jobs"] => Node::Jobs,

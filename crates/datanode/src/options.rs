@@ -21,6 +21,8 @@ pub struct Options {
     pub data_dir: PathBuf,
     /// The directory was copied here while its node was stopped, and replaces the original.
     pub moved: bool,
+    /// Accept another chroot, although the last one still has the node's cluster.
+    pub new_chroot: bool,
     /// The address for gRPC. Port 0 selects any free port.
     pub listen: SocketAddr,
     /// `host:port` under which other nodes reach this node. Defaults to the listen address.
@@ -70,6 +72,7 @@ impl Options {
             coordination,
             data_dir,
             moved: false,
+            new_chroot: false,
             listen,
             advertise: None,
             zone: None,

@@ -39,7 +39,7 @@ pub struct KeyFiles {
 }
 
 /// The access keys, roles and issuers in a file.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct AccessKeys {
     keys: Vec<AccessKey>,
     positions: HashMap<String, usize>,
@@ -222,6 +222,14 @@ impl AccessKeys {
         load::load(&mut |path, _| files.get(path), Some(self))
     }
 
+    /// Takes keys out, which also ends their temporary keys. The [next version](Self::updated) has
+    /// them again.
+    pub fn remove(&mut self, is_removed: impl Fn(&AccessKey) -> bool) -> Vec<AccessKey> {
+        let removed = self.keys.extract_if(.., |it| is_removed(it)).collect();
+        self.positions = self.keys.iter().map(|it| it.id.clone()).zip(0..).collect();
+        removed
+    }
+
     /// Why it is not what its files say. Only [`updated`](Self::updated) leaves any.
     pub fn mistakes(&self) -> &[String] {
         &self.mistakes
@@ -363,6 +371,14 @@ impl AccessKey {
             "User: {id} is not authorized to perform: dynamodb:{operation} on resource: {table}"
         );
         Error::new(Exception::AccessDenied, message)
+    }
+
+    /// Identifies it among the revoked keys: 32 hexadecimal digits from its id and its secret.
+    pub fn fingerprint(&self) -> String {
+        let text = format!("{}:{}", self.id, self.secret);
+        let hash = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
+        let half = hash.as_ref().first_chunk().copied().unwrap_or_default();
+        format!("{:032x}", u128::from_be_bytes(half))
     }
 
     /// It must not appear in logs or errors.

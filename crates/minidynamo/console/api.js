@@ -5,7 +5,7 @@
  *
  * @typedef {{id: string, address: string, zone: string, live: boolean, reachable: boolean, replicas: number,
  *   leaders: number, items: number, bytes: number, trouble?: string, draining?: boolean, disk_size_bytes?: number,
- *   disk_free_bytes?: number, storage?: Storage, zookeeper_distance_millis?: number}} DataNode
+ *   disk_free_bytes?: number, storage?: Storage, release?: string, zookeeper_distance_millis?: number}} DataNode
  * @typedef {{received_bytes: number, written_bytes: number, flushed_bytes: number, flushed_plain_bytes: number,
  *   compaction_backlog_bytes: number, recent_millis: number, recent_written_bytes: number, recent_cache_hits: number,
  *   recent_cache_misses: number, recent_disk_reads: number, recent_disk_read_micros: number, limits: string[]}} Storage
@@ -14,7 +14,7 @@
  *   problems: {table: string, shard: number, reason: string, detail: string}[], under_replicated_shards: number,
  *   quarantined_replicas: number, behind_replicas: number, notices?: string[], outdated?: string,
  *   backups?: {table: string, trouble: string | null}[], triggers?: Trigger[], zones?: Zone[], homes?: Home[],
- *   zookeeper_leader?: string, zookeeper_leader_zone?: string}} Status
+ *   zookeeper_leader?: string, zookeeper_leader_zone?: string, revoked_keys?: number}} Status
  * @typedef {{name: string, nodes: number, reachable_nodes: number, leaders: number, round_trip_micros: Record<string, number>}} Zone
  * @typedef {{table: string, zone: string, shards: number, led_at_home: number, without_voter: number}} Home
  * @typedef {{uuid: string, table: string, function: string, enabled: boolean, failing: boolean, lag_millis?: number,

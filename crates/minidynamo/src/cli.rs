@@ -162,6 +162,8 @@ pub enum Command {
     Top(commands::top::Args),
     /// List all data nodes, including those that are down
     ListNodes(commands::Columns),
+    /// Say whether the cluster keeps serving without some machines
+    OkToStop(commands::ok_to_stop::Args),
     /// Move all replicas of a data node to other nodes
     DrainNode(commands::drain_node::Args),
     /// Remove a data node that will never return
@@ -174,6 +176,8 @@ pub enum Command {
     RecoverShard(commands::recover_shard::Args),
     /// Show an unfinished transaction on each shard, or decide it
     Transaction(commands::transaction::Args),
+    /// Write an archive for a bug report, without secrets or items
+    Report(commands::report::Args),
     /// Measure throughput and latency under load
     Bench(bench::Args),
     /// Print the script that completes commands in bash, zsh, fish

@@ -26,6 +26,7 @@ mod flags;
 pub mod local;
 pub mod log;
 pub(crate) mod machine;
+pub(crate) mod mount;
 pub mod router;
 pub mod security;
 pub mod server;
@@ -46,7 +47,8 @@ use crate::output;
 pub(crate) const AFTER_HELP: &str = "\
 An option can also be set in the environment (--data-dir: MINIDYNAMO_DATA_DIR) or in the
 file of --config (data_dir). A flag wins over the environment, which wins over the file.
-Only flags set --moved-data-dir, --controls, --rough, --rough-effects, --throttle and --expiry.
+Only flags set --moved-data-dir, --new-chroot, --controls, --rough, --rough-effects,
+--throttle and --expiry.
 config/minidynamo.sample.toml has every setting with its default.
 MINIDYNAMO_COMPATIBLE_WITH=0.4.0 keeps the data readable for that release, so you can go back.";
 
@@ -59,6 +61,22 @@ pub struct Common {
     /// Print the effective configuration, then exit
     #[arg(long)]
     pub print_config: bool,
+    /// Check the settings, certificates and keys, then exit
+    #[arg(long, conflicts_with = "print_config")]
+    pub check_config: bool,
+}
+
+impl Common {
+    /// Merges these settings. A check opens no audit log, because the server's user must create it.
+    pub(crate) fn security(
+        &self,
+        flags: &security::Settings,
+        file: &security::Settings,
+    ) -> Result<security::Settings, Failure> {
+        let mut merged = over(flags, file)?;
+        merged.audit_log.take_if(|_| self.check_config);
+        Ok(merged)
+    }
 }
 
 /// Merges two sources: settings that `upper` does not have come from `lower`.

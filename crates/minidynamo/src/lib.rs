@@ -45,7 +45,10 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>, commit: Option<&str>) 
     tls::install_provider();
     let arguments: Vec<_> = arguments.into_iter().collect();
     let (json, result) = match Cli::read(&arguments) {
-        Ok(cli) => (cli.client.output == OutputFormat::Json, dispatch(cli)),
+        Ok(cli) => (
+            cli.client.output == OutputFormat::Json,
+            dispatch(cli, commit),
+        ),
         Err(error) if error.kind() == clap::error::ErrorKind::DisplayVersion => {
             let commit = commit.map(|it| format!(" ({it})")).unwrap_or_default();
             let version = env!("CARGO_PKG_VERSION");
@@ -69,7 +72,7 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>, commit: Option<&str>) 
 }
 
 #[expect(clippy::too_many_lines, reason = "one short arm for each command")]
-fn dispatch(cli: Cli) -> Result<(), Failure> {
+fn dispatch(cli: Cli, commit: Option<&str>) -> Result<(), Failure> {
     parent::watch()?;
     match cli.command {
         Command::Dev(args) => roles::dev::run(&args),
@@ -150,6 +153,10 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
         Command::ListNodes(columns) => Context::run(&cli.client, async |context| {
             commands::list_nodes::run(&columns, &context).await
         }),
+        Command::OkToStop(args) => Context::run(&cli.client, async |context| {
+            commands::ok_to_stop::run(&args, &context).await
+        }),
+        Command::Report(args) => commands::report::run(&args, &cli.client, commit),
         Command::DrainNode(args) => Context::run(&cli.client, async |context| {
             commands::drain_node::run(&args, &context).await
         }),

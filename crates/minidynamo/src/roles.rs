@@ -15,6 +15,7 @@ pub mod local;
 mod log_writer;
 mod logging;
 mod metrics;
+mod notify;
 mod ports;
 mod process;
 mod replay;

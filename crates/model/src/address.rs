@@ -56,6 +56,17 @@ pub fn is_loopback(advertised: &str) -> bool {
     host == "localhost" || ip.is_ok_and(|ip| ip.to_canonical().is_loopback())
 }
 
+/// An address without its port, if it has one, and without the brackets of IPv6.
+pub fn host_of(address: &str) -> &str {
+    match address.strip_prefix('[') {
+        Some(inner) => inner.split(']').next().unwrap_or(inner),
+        None => address
+            .split_once(':')
+            .filter(|it| !it.1.contains(':'))
+            .map_or(address, |it| it.0),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

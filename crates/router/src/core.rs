@@ -36,6 +36,7 @@ pub(crate) mod options;
 pub(crate) mod own_writes;
 pub mod placement;
 pub(crate) mod recent;
+pub(crate) mod serving;
 pub(crate) mod session;
 pub(crate) mod tables;
 pub(crate) mod transaction;

@@ -6,7 +6,7 @@
 //! | read the cluster id. Data nodes create it, a router never does. It must be the same as before | retry |
 //! | before the first session: check that the cluster is not of the release 0bad24e | retry |
 //! | before the first session: check that the router's level is not below the cluster's | the router fails |
-//! | register under a new router id | retry |
+//! | read the revoked keys, and register under a new router id | retry |
 //! | update the directory, stand for controller, do background work, recover transactions | the session has expired: start again |
 //!
 //! The directory outlives sessions, and requests for data continue without one. Only administration
@@ -30,7 +30,7 @@ use model::{ClusterId, RouterId};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::core::access::last_used;
+use crate::core::access::{last_used, revoked};
 use crate::core::background::backoff::Backoff;
 use crate::core::background::report::follow;
 use crate::core::background::share;
@@ -186,6 +186,11 @@ async fn register(
         return Err(reason.into());
     }
     *cluster = Some(seen);
+    if let Some(keyring) = &database.options.access.keyring {
+        revoked::load(keyring, store)
+            .await
+            .map_err(|error| error.to_string())?;
+    }
     let router = RouterId(rand::random());
     let registered = registry::register_router(store, router, record).await;
     registered.map_err(|error| error.to_string())?;
@@ -230,6 +235,7 @@ async fn serve(
             "the watch on other routers has ended".to_owned(),
         never = Box::pin(store_check::run(database.own_admin(), &*session.store)) => match never {},
         never = Box::pin(last_used::run(database.own_admin(), &*session.store)) => match never {},
+        never = Box::pin(revoked::run(database.own_admin(), &*session.store)) => match never {},
         never = announce(database, session, record.clone()) => match never {},
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use coordination::records::{RouterDistances, RouterOffer, RouterRecord, RouterSecurity};
 use environment::{Incoming, Network, Vital, join_all};
-use futures::future::{BoxFuture, try_join_all};
+use futures::future::{BoxFuture, join, try_join_all};
 use model::RouterId;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -43,7 +43,7 @@ pub struct RouterService {
     server: JoinHandle<()>,
     dynamodb: Option<JoinHandle<()>>,
     session: JoinHandle<()>,
-    health: JoinHandle<()>,
+    health: JoinHandle<((), ())>,
     failed: watch::Receiver<Option<String>>,
     stop: watch::Sender<bool>,
     open_dynamodb: CancellationToken,
@@ -132,7 +132,8 @@ async fn listen(
             tokio::spawn(vital("the server for DynamoDB's protocol").watch(serving))
         });
     let health = server::report_health(reporter, database.health.subscribe());
-    let health = tokio::spawn(health);
+    let reach = crate::core::serving::run(Arc::clone(&database));
+    let health = tokio::spawn(join(health, reach));
     let record = first_record(&database.options, &advertised, dynamodb_address);
     let session = registration::run(
         Arc::clone(&database),
@@ -189,6 +190,7 @@ fn first_record(options: &Options, advertised: &str, dynamodb: Option<SocketAddr
         offer: RouterOffer::default(),
         distances: RouterDistances::default(),
         level: options.level,
+        release: api::RELEASE.to_owned(),
         security: RouterSecurity::default(),
         address: advertised.to_owned(),
         dynamodb: dynamodb.map(|dynamodb| reachable(dynamodb, advertised)),
@@ -304,6 +306,12 @@ impl RouterService {
     pub fn trouble(&self) -> impl Fn() -> Vec<String> + Send + 'static {
         let database = Arc::clone(&self.database);
         move || database.trouble()
+    }
+
+    /// Returns a function that says whether the router reaches no majority for most shards.
+    pub fn is_cut_off(&self) -> impl Fn() -> bool + Send + Sync + 'static {
+        let database = Arc::clone(&self.database);
+        move || database.is_cut_off()
     }
 
     /// Returns a function that reads the router's metrics.

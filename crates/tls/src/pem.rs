@@ -150,7 +150,7 @@ pub(crate) fn verify(
 
 /// When a certificate expires, in seconds since the Unix epoch. The verifier checks the dates before
 /// the issuer, and its error has the date. That saves a second parser for X.509.
-pub(crate) fn expiry(certificate: &CertificateDer<'_>) -> u64 {
+pub fn expiry(certificate: &CertificateDer<'_>) -> u64 {
     let chain = std::slice::from_ref(certificate);
     match verify(chain, &RootCertStore::empty(), END_OF_TIME) {
         Err(rustls::Error::InvalidCertificate(CertificateError::ExpiredContext {

@@ -29,44 +29,96 @@ const FAILURES: u32 = 3;
 const MAX_ANSWER_BYTES: u64 = 4096;
 
 /// Checks the servers of a connect string until it is dropped.
-pub struct ServerMonitor(Vec<Arc<Mutex<Server>>>);
+pub struct ServerMonitor(Vec<Arc<Watched>>);
+
+struct Watched {
+    options: ConnectOptions,
+    host: String,
+    port: u16,
+    seen: Mutex<Server>,
+    /// The chain of its last handshake, in DER.
+    certificates: Mutex<Vec<Vec<u8>>>,
+}
 
 impl ServerMonitor {
-    /// A single server is not checked, because the state of the session says the same.
+    /// A single server is followed only for its certificate. The state of the session says the rest.
     pub fn start(options: &ConnectOptions) -> io::Result<Self> {
         let (hosts, _) = options.split_hosts().map_err(io::Error::other)?;
         let mut servers = Vec::new();
-        if !hosts.contains(',') {
-            return Ok(Self(servers));
-        }
         let parsed = options.servers().map_err(io::Error::other)?;
         for (address, (host, port)) in hosts.split(',').zip(parsed) {
-            let server = Arc::new(Mutex::new(Server {
+            let seen = Server {
                 address: address.to_owned(),
                 trouble: None,
                 leads: false,
                 round_trip: None,
-            }));
-            let (weak, options) = (Arc::downgrade(&server), options.clone());
-            let thread = thread::Builder::new().name("zookeeper-check".to_owned());
-            thread.spawn(move || follow(&weak, &options, &host, port))?;
+            };
+            let server = Arc::new(Watched {
+                options: options.clone(),
+                host,
+                port,
+                seen: Mutex::new(seen),
+                certificates: Mutex::default(),
+            });
+            if hosts.contains(',') || options.tls.is_some() {
+                let weak = Arc::downgrade(&server);
+                let thread = thread::Builder::new().name("zookeeper-check".to_owned());
+                thread.spawn(move || follow(&weak))?;
+            }
             servers.push(server);
         }
         Ok(Self(servers))
     }
 
-    /// The servers as they were last seen.
+    /// The servers as they were last seen. Empty if there is only one.
     pub fn servers(&self) -> Vec<Server> {
-        self.0.iter().map(|it| it.lock().clone()).collect()
+        let several = self.0.iter().filter(|_| self.0.len() > 1);
+        several.map(|it| it.seen.lock().clone()).collect()
+    }
+
+    /// Asks all servers now. Only one that names its role has no trouble. Observers are left out,
+    /// because they don't vote.
+    pub async fn check_now(&self) -> Vec<Server> {
+        let checks = self.0.iter().map(|server| async move {
+            let asked = Arc::clone(server);
+            let answer = tokio::task::spawn_blocking(move || asked.check()).await;
+            let trouble = match answer.unwrap_or_else(|error| Err(error.into())) {
+                Ok(text) if text.contains("Mode: observer") => return None,
+                Ok(text) if text.contains("whitelist") => {
+                    Some("its 4lw.commands.whitelist lacks srvr".to_owned())
+                }
+                answer => trouble(answer),
+            };
+            Some(Server {
+                trouble,
+                ..server.seen.lock().clone()
+            })
+        });
+        futures::future::join_all(checks)
+            .await
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    /// The certificates that the servers last showed, in DER, each with its server's address.
+    pub fn certificates(&self) -> impl Iterator<Item = (Vec<u8>, String)> {
+        self.0.iter().flat_map(|server| {
+            let chain = server.certificates.lock().clone();
+            chain
+                .into_iter()
+                .map(|it| (it, server.seen.lock().address.clone()))
+        })
     }
 }
 
-fn follow(server: &Weak<Mutex<Server>>, options: &ConnectOptions, host: &str, port: u16) {
+fn follow(server: &Weak<Watched>) {
     let mut failures = 0_u32;
     while let Some(server) = server.upgrade() {
-        let Some(reason) = trouble(check(&server, options, host, port)) else {
+        let (host, port) = (&server.host, server.port);
+        let Some(reason) = trouble(server.check()) else {
             failures = 0;
-            if server.lock().trouble.take().is_some() {
+            if server.seen.lock().trouble.take().is_some() {
                 info!(host, port, "a ZooKeeper server serves again");
             }
             thread::sleep(CHECK_EVERY);
@@ -77,39 +129,41 @@ fn follow(server: &Weak<Mutex<Server>>, options: &ConnectOptions, host: &str, po
             warn!(host, port, reason, "a ZooKeeper server does not serve");
         }
         if failures >= FAILURES {
-            server.lock().trouble = Some(reason);
+            server.seen.lock().trouble = Some(reason);
         }
         thread::sleep(RETRY_AFTER);
     }
 }
 
-/// Asks a server, and notes its role and its distance.
-fn check(
-    server: &Mutex<Server>,
-    options: &ConnectOptions,
-    host: &str,
-    port: u16,
-) -> io::Result<String> {
-    let begun = Instant::now();
-    let socket = reach(host, port).map_err(io::Error::other);
-    let took = socket.is_ok().then(|| begun.elapsed());
-    let answer = socket.and_then(|socket| ask(options, host, socket));
-    let mut server = server.lock();
-    server.round_trip = took.map(|took| took.min(server.round_trip.unwrap_or(took)));
-    server.leads = answer.as_ref().is_ok_and(|it| it.contains("Mode: leader"));
-    answer
-}
+impl Watched {
+    /// Asks the server, and notes its role and its distance.
+    fn check(&self) -> io::Result<String> {
+        let begun = Instant::now();
+        let socket = reach(&self.host, self.port).map_err(io::Error::other);
+        let took = socket.is_ok().then(|| begun.elapsed());
+        let answer = socket.and_then(|socket| self.ask(socket));
+        let mut seen = self.seen.lock();
+        seen.round_trip = took.map(|took| took.min(seen.round_trip.unwrap_or(took)));
+        seen.leads = answer.as_ref().is_ok_and(|it| it.contains("Mode: leader"));
+        answer
+    }
 
-fn ask(options: &ConnectOptions, host: &str, socket: TcpStream) -> io::Result<String> {
-    let Some(tls) = &options.tls else {
-        return exchange(socket);
-    };
-    let loaded = tls
-        .load(options.tls_texts.as_ref())
-        .map_err(io::Error::other)?;
-    let name = check_host(host).map_err(io::Error::other)?;
-    let connection = ClientConnection::new(loaded.config, name).map_err(io::Error::other)?;
-    exchange(StreamOwned::new(connection, socket))
+    fn ask(&self, socket: TcpStream) -> io::Result<String> {
+        let Some(tls) = &self.options.tls else {
+            return exchange(socket);
+        };
+        let loaded = tls
+            .load(self.options.tls_texts.as_ref())
+            .map_err(io::Error::other)?;
+        let name = check_host(&self.host).map_err(io::Error::other)?;
+        let connection = ClientConnection::new(loaded.config, name).map_err(io::Error::other)?;
+        let mut stream = StreamOwned::new(connection, socket);
+        let answer = exchange(&mut stream);
+        if let Some(chain) = stream.conn.peer_certificates() {
+            *self.certificates.lock() = chain.iter().map(|it| it.to_vec()).collect();
+        }
+        answer
+    }
 }
 
 fn exchange(mut stream: impl Read + Write) -> io::Result<String> {

@@ -2229,6 +2229,18 @@ catalogue! {
         needs: "a key that is revoked",
         caught_by: Test("router"),
     }
+    ReloadRevivesKey "reload-revives-key" {
+        mistake: "A router forgets the revocations when its file of keys changes.",
+        violates: "revoked keys stay out",
+        needs: "a changed file that still has a revoked key",
+        caught_by: Test("router"),
+    }
+    KeysBeforeRevocations "keys-before-revocations" {
+        mistake: "A router accepts keys before it has read the revocations.",
+        violates: "revoked keys stay out",
+        needs: "a start with an old file, and without ZooKeeper",
+        caught_by: Test("router"),
+    }
     MissingKeysOpen "missing-keys-open" {
         mistake: "A router that can't read its file of access keys lets every client in.",
         violates: "rights hold",
@@ -2454,6 +2466,24 @@ catalogue! {
         violates: "a rolling restart stops no shard",
         needs: "a restart between the copy of a split and the start of the children",
         caught_by: Ci("split-space", "caught-up-is-true"),
+    }
+    StopIgnoresHold "stop-ignores-hold" {
+        mistake: "`ok-to-stop` takes a hold that another operator has.",
+        violates: "a rolling restart stops no shard",
+        needs: "two operators at once",
+        caught_by: Ci("stopping", "yes-is-safe"),
+    }
+    StopCountsSilentVoter "stop-counts-silent-voter" {
+        mistake: "`ok-to-stop` counts a voter that does not answer.",
+        violates: "a rolling restart stops no shard",
+        needs: "a node that is down",
+        caught_by: Ci("stopping", "yes-is-safe"),
+    }
+    StopIgnoresLinks "stop-ignores-links" {
+        mistake: "`ok-to-stop` counts voters that can't reach each other.",
+        violates: "a rolling restart stops no shard",
+        needs: "a cut link between the nodes that stay",
+        caught_by: Ci("stopping", "yes-is-safe"),
     }
     StatusCountsUnbuiltChild "status-counts-unbuilt-child" {
         mistake: "`status` counts an ancestor on a node as a whole replica of its child.",

@@ -14,6 +14,8 @@
 //! | `work-ends` | tables, indexes and restores become complete, and a trigger gets all records |
 //! | `links-fall-quiet` | afterwards nothing is sent again |
 //! | `reads-are-recent` | with one link cut, reads show own writes, and all that are 5 s old |
+//! | `yes-is-safe` | all shards serve after each node has stopped that got a yes from `ok-to-stop` |
+//! | `yes-comes` | in a healthy cluster, a node gets a yes |
 
 mod absence;
 mod backlog;
@@ -22,6 +24,7 @@ mod cut_link;
 mod full_link;
 mod function;
 mod load;
+mod stopping;
 mod tables;
 
 use std::time::Duration;
@@ -105,6 +108,7 @@ impl Script {
             Drill::Backfill => self.fill_links_by_backfill().await,
             Drill::Restore => self.fill_links_by_restore().await,
             Drill::Trigger => self.fill_links_by_trigger().await,
+            Drill::Stopping => self.stop_after_each_yes().await,
             Drill::CutLink => self.cut_links_in_turn().await,
         }
     }

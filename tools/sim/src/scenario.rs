@@ -177,6 +177,7 @@ pub fn all() -> Vec<Scenario> {
         drills::full_link_restore(),
         drills::full_link_trigger(),
         drills::cut_link(),
+        drills::stopping(),
         large::hundred_nodes(),
     ]
 }

@@ -487,6 +487,9 @@ pub struct DescribeResponse {
     /// The node that has passed this response on, or 0.
     #[prost(fixed64, tag = "41")]
     pub relayed_by: u64,
+    /// Like `0.5.0`. Empty for older releases.
+    #[prost(string, tag = "42")]
+    pub release: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RoundTrip {

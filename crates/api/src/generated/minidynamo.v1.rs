@@ -646,6 +646,15 @@ pub struct StatusResponse {
     /// `finished`. Empty from a router before 0.5.0.
     #[prost(string, tag = "28")]
     pub upgrade: ::prost::alloc::string::String,
+    /// The hold of OkToStop, if there is one. `notices` names it too.
+    #[prost(message, optional, tag = "29")]
+    pub maintenance: ::core::option::Option<Maintenance>,
+    /// When the first certificate of ZooKeeper's servers expires. 0 if that is not known.
+    #[prost(uint64, tag = "30")]
+    pub zookeeper_certificate_expiry_millis: u64,
+    /// The number of access keys that RevokeKey has revoked.
+    #[prost(uint32, tag = "31")]
+    pub revoked_keys: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ZoneStatus {
@@ -858,6 +867,12 @@ pub struct RouterStatus {
     /// The round trip to the ZooKeeper server of its session. 0 if it is below 5 ms, or not known.
     #[prost(uint64, tag = "6")]
     pub zookeeper_distance_millis: u64,
+    /// Like `0.5.0`. Empty for older releases.
+    #[prost(string, tag = "7")]
+    pub release: ::prost::alloc::string::String,
+    /// Tells its files of access keys and policies apart from others.
+    #[prost(fixed32, optional, tag = "8")]
+    pub keys_checksum: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeStatus {
@@ -906,6 +921,9 @@ pub struct NodeStatus {
     /// As in `RouterStatus`.
     #[prost(uint64, tag = "17")]
     pub zookeeper_distance_millis: u64,
+    /// As in `RouterStatus`. Also empty if the node does not answer.
+    #[prost(string, tag = "18")]
+    pub release: ::prost::alloc::string::String,
 }
 /// What a data node knows of damage in the files of its state store. Times are milliseconds since the
 /// Unix epoch.
@@ -1265,6 +1283,72 @@ pub struct KeepQuarantinedRequest {
     /// The cluster chooses the name. If this is another one and not empty, the call fails.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OkToStopRequest {
+    /// Each is a data node's id or address, or a host.
+    #[prost(string, repeated, tag = "1")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// After a yes, other nodes get a no until these have restarted and caught up, but at most for
+    /// this time. Up to a day. 0 for no hold.
+    #[prost(uint64, tag = "2")]
+    pub hold_millis: u64,
+    /// Who may renew and release the hold.
+    #[prost(string, tag = "3")]
+    pub owner: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OkToStopResponse {
+    #[prost(bool, tag = "1")]
+    pub ok: bool,
+    /// Why not.
+    #[prost(string, repeated, tag = "2")]
+    pub reasons: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReleaseHoldRequest {
+    #[prost(string, tag = "1")]
+    pub owner: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReleaseHoldResponse {
+    /// False if there was no hold.
+    #[prost(bool, tag = "1")]
+    pub released: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Maintenance {
+    #[prost(string, tag = "1")]
+    pub owner: ::prost::alloc::string::String,
+    /// The addresses of the data nodes and ZooKeeper servers that may stop.
+    #[prost(string, repeated, tag = "2")]
+    pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "3")]
+    pub until_millis: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RevokeKeyRequest {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// The first 32 hexadecimal digits of the SHA-256 of `ID:SECRET`, in lower case. If it is empty,
+    /// the secret is that in the router's file.
+    #[prost(string, tag = "2")]
+    pub fingerprint: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RevokeKeyResponse {
+    /// The addresses of the routers that ignore revocations, because they are older than 0.5.0.
+    #[prost(string, repeated, tag = "1")]
+    pub old_routers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Those that have not confirmed it in time.
+    #[prost(string, repeated, tag = "2")]
+    pub unconfirmed_routers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The data nodes that are not in ZooKeeper. A router beside them learns it when it connects.
+    #[prost(string, repeated, tag = "3")]
+    pub absent_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The router still accepts a key with this id and another secret.
+    #[prost(bool, tag = "4")]
+    pub has_other_secret: bool,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -3156,6 +3240,82 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("minidynamo.v1.Cluster", "DrainNode"));
             self.inner.unary(req, path, codec).await
         }
+        /// Says whether every shard and ZooKeeper keep a majority without some machines. Safe to repeat.
+        pub async fn ok_to_stop(
+            &mut self,
+            request: impl tonic::IntoRequest<super::OkToStopRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::OkToStopResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/minidynamo.v1.Cluster/OkToStop",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("minidynamo.v1.Cluster", "OkToStop"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Ends a hold of OkToStop. Fails with CONDITION_FAILED if it has another owner. Safe to repeat.
+        pub async fn release_hold(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReleaseHoldRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReleaseHoldResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/minidynamo.v1.Cluster/ReleaseHold",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("minidynamo.v1.Cluster", "ReleaseHold"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Has all routers refuse an access key for good, whatever their files say. Fails with
+        /// CONDITION_FAILED for the last operator's key. Safe to repeat.
+        pub async fn revoke_key(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RevokeKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RevokeKeyResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/minidynamo.v1.Cluster/RevokeKey",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("minidynamo.v1.Cluster", "RevokeKey"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Has one replica move to another data node. Returns once the move is recorded. Fails with
         /// CONDITION_FAILED if the node can't take it, or if a replica of the shard is moving already.
         pub async fn move_replica(
@@ -3403,6 +3563,31 @@ pub mod cluster_server {
             request: tonic::Request<super::DrainNodeRequest>,
         ) -> std::result::Result<
             tonic::Response<super::DrainNodeResponse>,
+            tonic::Status,
+        >;
+        /// Says whether every shard and ZooKeeper keep a majority without some machines. Safe to repeat.
+        async fn ok_to_stop(
+            &self,
+            request: tonic::Request<super::OkToStopRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::OkToStopResponse>,
+            tonic::Status,
+        >;
+        /// Ends a hold of OkToStop. Fails with CONDITION_FAILED if it has another owner. Safe to repeat.
+        async fn release_hold(
+            &self,
+            request: tonic::Request<super::ReleaseHoldRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReleaseHoldResponse>,
+            tonic::Status,
+        >;
+        /// Has all routers refuse an access key for good, whatever their files say. Fails with
+        /// CONDITION_FAILED for the last operator's key. Safe to repeat.
+        async fn revoke_key(
+            &self,
+            request: tonic::Request<super::RevokeKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RevokeKeyResponse>,
             tonic::Status,
         >;
         /// Has one replica move to another data node. Returns once the move is recorded. Fails with
@@ -3794,6 +3979,137 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DrainNodeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/minidynamo.v1.Cluster/OkToStop" => {
+                    #[allow(non_camel_case_types)]
+                    struct OkToStopSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::OkToStopRequest>
+                    for OkToStopSvc<T> {
+                        type Response = super::OkToStopResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::OkToStopRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::ok_to_stop(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = OkToStopSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/minidynamo.v1.Cluster/ReleaseHold" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReleaseHoldSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::ReleaseHoldRequest>
+                    for ReleaseHoldSvc<T> {
+                        type Response = super::ReleaseHoldResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReleaseHoldRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::release_hold(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReleaseHoldSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/minidynamo.v1.Cluster/RevokeKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct RevokeKeySvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::RevokeKeyRequest>
+                    for RevokeKeySvc<T> {
+                        type Response = super::RevokeKeyResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RevokeKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::revoke_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RevokeKeySvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -196,6 +196,7 @@ async fn damaged_members_live_nodes_and_routers_are_named_and_not_replaced() {
             data_dir: "/d".into(),
         };
         let router = RouterRecord {
+            release: String::new(),
             backup_store: None,
             backup_store_trouble: None,
             offer: coordination::records::RouterOffer::default(),

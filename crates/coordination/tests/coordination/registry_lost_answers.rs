@@ -274,6 +274,7 @@ async fn nodes_and_routers_are_registered_once() {
             data_dir: "/d".into(),
         };
         let router = RouterRecord {
+            release: String::new(),
             backup_store: None,
             backup_store_trouble: None,
             offer: coordination::records::RouterOffer::default(),

@@ -373,6 +373,7 @@ impl Common {
     ) -> Reconciler {
         let (options, place) = (&self.options, self.options.storage.place(&self.dir));
         Reconciler {
+            new_chroot: options.new_chroot,
             coordination: options.coordination.clone(),
             member: MemberRecord {
                 id: self.node,

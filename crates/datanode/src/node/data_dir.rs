@@ -4,6 +4,7 @@
 //! | path | content |
 //! |---|---|
 //! | `identity.json` | a checksum, format, node id, the cluster that the node has joined, the [epochs](super::epoch) that distinguish it from its copies, and the length of its replicas' [lease promises](DataDir::promise) |
+//! | `chroot` | the path in ZooKeeper at which the node last joined its cluster |
 //! | `lock` | locked while a process uses the directory |
 //! | `mark` | [distinguishes](crate::device::mark) the directory from its copies |
 //! | `log/` | the log of all Raft groups |
@@ -37,6 +38,8 @@ const FIRST_FORMAT_WITH_CHECKSUM: u32 = 4;
 const OLDEST_FORMAT: u32 = 2;
 
 const IDENTITY: &str = "identity.json";
+/// A file of its own, because 0.4.0 takes a new field of the identity for damage.
+const CHROOT: &str = "chroot";
 /// The search for a flipped bit takes quadratic time, so it skips larger files.
 const MAX_CORRECTED_BYTES: usize = 4096;
 
@@ -210,6 +213,24 @@ impl DataDir {
         self.identity.cluster
     }
 
+    /// The last chroot, unless its file is missing or damaged.
+    pub(super) fn chroot(&self) -> Option<String> {
+        let content = read(&*self.disk, &self.path.join(CHROOT)).ok()?;
+        String::from_utf8(content)
+            .ok()
+            .filter(|it| coordination::path::validate(it).is_ok())
+    }
+
+    /// A failure is only logged, so that the node starts on a full disk.
+    pub(super) fn note_chroot(&self, chroot: &str) {
+        let write = || replace_file(&*self.disk, &self.path, CHROOT, chroot.as_bytes());
+        if self.chroot().as_deref() != Some(chroot)
+            && let Err(error) = Offload::Threads.in_place(write)
+        {
+            tracing::warn!(%error, "can't record the chroot, so a wrong one will not be detected");
+        }
+    }
+
     /// The node's epochs, as far as this directory has recorded them.
     pub(super) fn epochs(&self) -> &Held {
         &self.identity.epochs
@@ -318,24 +339,28 @@ impl Identity {
         Ok(sealed)
     }
 
-    /// Replaces the file atomically and durably.
     fn write(&self, disk: &dyn Disk, path: &Path) -> io::Result<()> {
         let json = serde_json::to_vec_pretty(&self.sealed()?)?;
-        let new = path.join("identity.json.new");
-        let file = match disk.create(&new) {
-            // Left over from a crash.
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-                let file = disk.open(&new)?;
-                file.set_len(0)?;
-                file
-            }
-            file => file?,
-        };
-        file.write_all_at(&json, 0)?;
-        file.sync_data()?;
-        disk.rename(&new, &path.join(IDENTITY))?;
-        disk.sync_dir(path)
+        replace_file(disk, path, IDENTITY, &json)
     }
+}
+
+/// Replaces a file of the directory atomically and durably.
+fn replace_file(disk: &dyn Disk, path: &Path, name: &str, content: &[u8]) -> io::Result<()> {
+    let new = path.join(format!("{name}.new"));
+    let file = match disk.create(&new) {
+        // Left over from a crash.
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+            let file = disk.open(&new)?;
+            file.set_len(0)?;
+            file
+        }
+        file => file?,
+    };
+    file.write_all_at(content, 0)?;
+    file.sync_data()?;
+    disk.rename(&new, &path.join(name))?;
+    disk.sync_dir(path)
 }
 
 fn read(disk: &dyn Disk, path: &Path) -> io::Result<Vec<u8>> {

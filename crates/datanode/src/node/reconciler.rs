@@ -103,6 +103,8 @@ impl LastKnown {
 pub(super) struct Reconciler {
     pub(super) coordination: Arc<dyn Connect>,
     pub(super) data_dir: DataDir,
+    /// See [`Options::new_chroot`](crate::Options::new_chroot).
+    pub(super) new_chroot: bool,
     /// This node's record. It contains this run's epoch once that has begun.
     pub(super) member: MemberRecord,
     pub(super) known: Known,
@@ -275,7 +277,11 @@ impl Reconciler {
 
     async fn keep_in_step(&mut self, session: &SharedCoordination) -> Result<(), End> {
         let store: &dyn Coordination = &**session;
+        self.check_chroot().await?;
         self.join_cluster(store).await?;
+        if let Some(chroot) = self.coordination.chroot() {
+            self.data_dir.note_chroot(chroot);
+        }
         // Set the watches before the first read, so that no change in between is missed.
         let mut watches = Watches {
             tables: store.watch(&Node::Tables.path()).await?,

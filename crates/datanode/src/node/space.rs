@@ -25,6 +25,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use api::internal;
+use api::symptoms::{DISK_FULL, DISK_NEARLY_FULL};
 use environment::Offload;
 use model::ShardId;
 use storage::disk::{Disk, Space};
@@ -263,10 +264,10 @@ impl Watcher {
         let limit = self.limits.growth >> 20;
         let trouble = match room {
             Room { entries: false, .. } => {
-                format!("the disk is full ({free} MiB free): only reads are served")
+                format!("{DISK_FULL} ({free} MiB free): only reads are served")
             }
             Room { growth: false, .. } => format!(
-                "the disk is nearly full ({free} MiB free, less than {limit} MiB): puts are \
+                "{DISK_NEARLY_FULL} ({free} MiB free, less than {limit} MiB): puts are \
                  refused, deletes still work"
             ),
             _ => String::new(),

@@ -135,6 +135,16 @@ function drain(node, changed) {
   });
 }
 
+/** @param {DataNode} node */
+function askToStop(node) {
+  const effect = "Checks that every shard and ZooKeeper keep a majority without this machine. It stops nothing.";
+  ask({ title: `May ${node.address} stop?`, submit: "Check", onlyReads: true }, [h("p", {}, effect)], async () => {
+    const { ok, reasons } = await call("ok-to-stop", { nodes: [node.id] });
+    if (!ok) throw new Error(`Don't stop it now: ${reasons.join("; ")}.`);
+    toast(`${node.address} may stop now.`);
+  });
+}
+
 /**
  * @param {DataNode} node
  * @param {boolean} isAlone No other node could take its replicas.
@@ -150,7 +160,12 @@ function tile(node, isAlone, changed) {
     "li",
     { class: `card tile${isUp(node) ? "" : " down"}` },
     h("div", { class: "heading" }, h("h3", {}, node.address), state(node)),
-    h("p", { class: "hint" }, node.zone && `zone ${node.zone} · `, h("code", {}, node.id)),
+    h(
+      "div",
+      { class: "heading" },
+      h("p", { class: "hint" }, node.zone && `zone ${node.zone} · `, node.release && `${node.release} · `, h("code", {}, node.id)),
+      !isAlone && button("May it stop?", () => askToStop(node), { class: "small", "aria-label": `May it stop? ${node.address}` }),
+    ),
     h(
       "dl",
       { class: "figures" },
@@ -190,7 +205,7 @@ export function overview(page) {
     nodes.classList.remove("outdated");
     const tiles = status.nodes.toSorted(byAddress).map((node) => tile(node, status.nodes.length === 1, refresh));
     const routers = status.routers.toSorted(byAddress).map((it) => h("li", {}, it.address, it.controller && h("span", { class: "hint" }, " controller")));
-    patch(cluster, "cluster ", h("code", {}, status.cluster_id));
+    patch(cluster, "cluster ", h("code", {}, status.cluster_id), status.revoked_keys ? ` · ${count(status.revoked_keys, "revoked key")}` : "");
     patch(health, verdict(status, await readControls()));
     patch(
       nodes,

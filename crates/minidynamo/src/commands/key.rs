@@ -1,4 +1,5 @@
-//! `key create`, `key list`, `key check` and `key revoke`. They use files, and talk to no cluster.
+//! `key create`, `key list`, `key check` and `key revoke`. They use files. Only `--everywhere` talks
+//! to a cluster.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -15,6 +16,7 @@ use crate::folder::{self, KEYS, SECRET};
 use crate::{moment, number, output};
 
 mod check;
+mod everywhere;
 mod policies;
 
 use policies::Attached;
@@ -24,7 +26,7 @@ Examples:
   minidynamo key create shop --rights write --tables 'shop-*' --certs certs/cluster
   minidynamo key create acme --policy own-items.json --tag tenant=acme --expires 90d --certs certs/cluster
   minidynamo key check acme GetItem orders --key acme --certs certs/cluster
-  minidynamo key revoke shop --certs certs/cluster";
+  minidynamo key revoke shop --everywhere --certs certs/cluster --router https://10.0.0.1:7400";
 
 /// As long as AWS's secrets: 238 random bits.
 const SECRET_CHARS: usize = 40;
@@ -58,6 +60,9 @@ enum Command {
     Revoke {
         /// The key's id
         id: String,
+        /// Also have the cluster refuse it at once and for good, even where a file still has it
+        #[arg(long)]
+        everywhere: bool,
     },
 }
 
@@ -189,7 +194,13 @@ pub fn run(args: &Args, client: &ClientArgs) -> Result<(), Failure> {
                 )
             })
         }
-        Command::Revoke { id } => change(&path, false, |text| without(text, id)),
+        Command::Revoke {
+            id,
+            everywhere: true,
+        } => super::Context::run(client, async |context| {
+            everywhere::revoke(&path, id, &context).await
+        }),
+        Command::Revoke { id, .. } => change(&path, false, |text| without(text, id)),
         Command::List => {
             // An included file has further roles. The keys are listed even without it.
             let keys = folder::keys(&path)?;

@@ -1,13 +1,14 @@
-//! `status [--check] [--check-keys]`
+//! `status [--check] [--check-keys] [--same-keys FILE]`
 
 use std::io::{self, IsTerminal as _};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use api::v1::StatusResponse;
 
 use super::{Columns, Context};
 use crate::failure::Failure;
-use crate::output;
+use crate::{folder, output};
 
 /// An operator who looks at a broken cluster must not wait long for the list of its tables.
 const LIST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -17,9 +18,13 @@ pub struct Args {
     /// Exit with 1 if a shard can't serve, or a transaction waits for an operator
     #[arg(long)]
     pub check: bool,
-    /// Exit with 1 if a router can't load a file of keys or policies, or has other ones than the rest
+    /// Exit with 1 if a router can't load a file of keys or policies, or has other ones than the rest,
+    /// or its file has a revoked key
     #[arg(long)]
     pub check_keys: bool,
+    /// Like --check-keys, but the routers must also have this file of keys with its policies
+    #[arg(long, value_name = "FILE")]
+    pub same_keys: Option<PathBuf>,
     /// The columns to print.
     #[command(flatten)]
     pub columns: Columns,
@@ -43,6 +48,9 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
         _ if args.check && !status.undecidable_transactions.is_empty() => {
             Err(Failure::new("a transaction waits for your decision"))
         }
+        _ if let Some(path) = &args.same_keys => {
+            check_keys(&status).and_then(|()| compare_keys(&status, path))
+        }
         _ if args.check_keys => check_keys(&status),
         _ => Ok(()),
     }
@@ -54,11 +62,36 @@ fn check_keys(status: &StatusResponse) -> Result<(), Failure> {
         "a router can't load a file of its access keys: correct that file"
     } else if says(api::DIFFERENT_KEYS) {
         "the routers have different access keys: copy the same files to all"
+    } else if says(api::REVOKED_KEYS) {
+        "a router's file still has a revoked key: copy the current file to all"
     } else if !status.outdated.is_empty() {
         "the keys of other routers are unknown without ZooKeeper: try again later"
     } else {
         return Ok(());
     }))
+}
+
+/// Routers before 0.5.0 tell only the ids of their keys.
+fn compare_keys(status: &StatusResponse, path: &Path) -> Result<(), Failure> {
+    let (keys, checksum) = (folder::keys(path)?, folder::key_files(path)?.checksum());
+    let has_ids = status.access_keys.len() == keys.iter().count()
+        && status
+            .access_keys
+            .iter()
+            .all(|it| keys.get(&it.id).is_some());
+    if has_ids
+        && status
+            .routers
+            .iter()
+            .filter_map(|it| it.keys_checksum)
+            .all(|it| it == checksum)
+    {
+        return Ok(());
+    }
+    Err(Failure::new(format!(
+        "the routers have other access keys or policies than {}: copy the current files to all",
+        path.display()
+    )))
 }
 
 /// The number of tables that `list-tables` leaves out. Only a terminal gets them counted apart,

@@ -53,12 +53,17 @@ pub struct Once {
     /// has acknowledged, and the cluster could lose them
     #[arg(long)]
     pub moved_data_dir: bool,
+    /// Accept another path in --zookeeper, although the old one still has this cluster. Stop all
+    /// processes that use the old path first
+    #[arg(long)]
+    pub new_chroot: bool,
 }
 
 settings! {
     pub struct Settings {
         zookeeper,
         data_dir,
+        data_mount,
         /// [default: 127.0.0.1:7500]
         listen,
         advertise,
@@ -82,6 +87,7 @@ impl Settings {
         Self {
             zookeeper: None,
             data_dir: None,
+            data_mount: None,
             listen: Some(super::defaults::DATANODE_LISTEN),
             advertise: None,
             admin_listen: Some(super::defaults::DATANODE_ADMIN_LISTEN),

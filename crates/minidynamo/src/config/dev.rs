@@ -66,6 +66,7 @@ settings! {
         slow_requests,
         /// [default: a temporary one, removed at the end]
         data_dir,
+        data_mount,
         /// File or directory to import at the start, unless the database has tables. May be
         /// repeated
         #[arg(value_name = "PATH", env = "MINIDYNAMO_SEED")]
@@ -94,6 +95,7 @@ impl Settings {
             split_size: Some(Size(router::DEFAULT_SPLIT_BYTES)),
             slow_requests: None,
             data_dir: None,
+            data_mount: None,
             seed: None,
             parameter: None,
             zookeeper: None,

@@ -44,6 +44,11 @@ macro_rules! settings {
         #[arg(value_name = "DIR", env = "MINIDYNAMO_DATA_DIR")]
         data_dir: std::path::PathBuf
     }};
+    (@shared data_mount $state:tt) => { settings! { @add $state
+        /// Refuse to start unless a disk is mounted here and holds --data-dir
+        #[arg(value_name = "DIR", env = "MINIDYNAMO_DATA_MOUNT")]
+        data_mount: std::path::PathBuf
+    }};
     (@shared zone $state:tt) => { settings! { @add $state
         /// Failure zone of this machine, for example its rack or region
         #[arg(value_name = "LABEL", env = "MINIDYNAMO_ZONE")]

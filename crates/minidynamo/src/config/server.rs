@@ -52,6 +52,7 @@ settings! {
         address: String,
         zookeeper,
         data_dir,
+        data_mount,
         #[arg(value_name = "HOST", help = "Name or IP address at which other machines reach this \
             one [default: the IP of --address]")]
         advertise,
@@ -140,6 +141,7 @@ impl Settings {
         let datanode = datanode::Settings {
             zookeeper: self.zookeeper.clone(),
             data_dir: self.data_dir,
+            data_mount: self.data_mount,
             listen: Some(node),
             advertise: advertised(node)?,
             admin_listen: self.admin_listen,

@@ -47,6 +47,7 @@ pub(super) fn routes(router: InProcess) -> Router {
         .route("/top", post(top))
         .route("/list-tables", post(list_tables))
         .route("/describe-table", post(describe_table))
+        .route("/ok-to-stop", post(ok_to_stop))
         .route("/drain-node", post(drain_node))
         .route("/dynamodb/{operation}", post(dynamodb))
         .route_layer(DefaultBodyLimit::max(MAX_MESSAGE_BYTES))
@@ -140,6 +141,22 @@ async fn describe_table(Extension(channel): Caller, body: Bytes) -> Answer {
     let mut tables = TablesClient::new(channel).max_decoding_message_size(usize::MAX);
     let table = tables.describe_table(v1::DescribeTableRequest { name, verify });
     Ok(document(json::table(table.await?.get_ref())))
+}
+
+async fn ok_to_stop(Extension(channel): Caller, body: Bytes) -> Answer {
+    #[derive(Deserialize)]
+    struct Arguments {
+        nodes: Vec<String>,
+    }
+    let Arguments { nodes } = parse(&body)?;
+    let request = v1::OkToStopRequest {
+        nodes,
+        ..Default::default()
+    };
+    let answer = ClusterClient::new(channel).ok_to_stop(request).await?;
+    Ok(document(crate::commands::ok_to_stop::document(
+        answer.get_ref(),
+    )))
 }
 
 async fn drain_node(Extension(channel): Caller, body: Bytes) -> Answer {

@@ -218,6 +218,12 @@ pub fn status(status: &v1::StatusResponse) -> String {
         zookeeper_leader_zone: &'a str,
         #[serde(skip_serializing_if = "str::is_empty")]
         upgrade: &'a str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        maintenance: Option<Value>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        zookeeper_certificate_expiry_millis: Option<std::num::NonZeroU64>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        revoked_keys: Option<std::num::NonZeroU32>,
     }
     #[derive(Serialize)]
     struct AccessKey<'a> {
@@ -254,6 +260,8 @@ pub fn status(status: &v1::StatusResponse) -> String {
         backup_store_trouble: &'a str,
         #[serde(skip_serializing_if = "Option::is_none")]
         zookeeper_distance_millis: Option<std::num::NonZeroU64>,
+        #[serde(skip_serializing_if = "str::is_empty")]
+        release: &'a str,
     }
     #[derive(Serialize)]
     struct Problem<'a> {
@@ -268,6 +276,16 @@ pub fn status(status: &v1::StatusResponse) -> String {
     });
     render(&Document {
         cluster_id: &status.cluster_id,
+        maintenance: status.maintenance.as_ref().map(|it| {
+            serde_json::json!({
+                "owner": it.owner, "addresses": it.addresses, "until_millis": it.until_millis,
+            })
+        }),
+        zookeeper_certificate_expiry_millis: status
+            .zookeeper_certificate_expiry_millis
+            .try_into()
+            .ok(),
+        revoked_keys: status.revoked_keys.try_into().ok(),
         access_keys: access_keys.collect(),
         triggers: status.triggers.iter().map(Into::into).collect(),
         zones: status.zones.iter().map(Into::into).collect(),
@@ -289,6 +307,7 @@ pub fn status(status: &v1::StatusResponse) -> String {
                 id: &router.id,
                 address: &router.address,
                 controller: router.controller,
+                release: &router.release,
                 dynamodb_address: &router.dynamodb_address,
                 backup_store_trouble: &router.backup_store_trouble,
                 zookeeper_distance_millis: router.zookeeper_distance_millis.try_into().ok(),
@@ -530,6 +549,8 @@ struct Node<'a> {
     file_checks: Option<file_checks::FileChecks<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     zookeeper_distance_millis: Option<std::num::NonZeroU64>,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    release: &'a str,
 }
 
 impl<'a> From<&'a v1::NodeStatus> for Node<'a> {
@@ -550,6 +571,7 @@ impl<'a> From<&'a v1::NodeStatus> for Node<'a> {
             disk_size_bytes: has_disk.then_some(node.disk_size_bytes),
             disk_free_bytes: has_disk.then_some(node.disk_free_bytes),
             draining: node.draining,
+            release: &node.release,
             storage: node.storage.as_ref().map(Into::into),
             file_checks: node.file_checks.as_ref().map(Into::into),
             zookeeper_distance_millis: node.zookeeper_distance_millis.try_into().ok(),

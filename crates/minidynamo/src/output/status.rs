@@ -5,7 +5,7 @@ mod backups;
 mod file_checks;
 mod zones;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api::v1::{NodeStatus, StatusResponse, TransactionCounters};
@@ -47,6 +47,7 @@ pub(crate) fn cluster_with(status: &StatusResponse, internal: u32, wide: bool) -
         parts.push(routers(status));
     }
     parts.push(nodes(status, wide));
+    parts.extend(Some(releases(status) + &credentials(status)).filter(|it| !it.is_empty()));
     parts.extend(zones::parts(status, wide));
     parts.extend(file_checks::table(&status.nodes, wide));
     parts.extend(backups::table(&status.backups));
@@ -191,6 +192,45 @@ fn routers(status: &StatusResponse) -> String {
         ]);
     }
     table::render(&shown)
+}
+
+/// One line for each release. Empty from a router that does not tell.
+fn releases(status: &StatusResponse) -> String {
+    let routers = status.routers.iter().map(|it| (&it.release, &it.address));
+    let nodes = status.nodes.iter().filter(|it| it.reachable);
+    let mut groups = BTreeMap::<&str, Vec<&str>>::new();
+    for (release, address) in routers.chain(nodes.map(|it| (&it.release, &it.address))) {
+        groups.entry(release).or_default().push(address);
+    }
+    let line = |(release, addresses): (&&str, &Vec<&str>)| match (*release, groups.len()) {
+        ("", 1) => String::new(),
+        (_, 1) => format!("all processes run release {release}\n"),
+        ("", _) => format!("release 0.4.0 or older: {}\n", addresses.join(", ")),
+        _ => format!("release {release}: {}\n", addresses.join(", ")),
+    };
+    groups.iter().map(line).collect()
+}
+
+fn credentials(status: &StatusResponse) -> String {
+    let (expiry, revoked) = (
+        status.zookeeper_certificate_expiry_millis,
+        status.revoked_keys,
+    );
+    let lines = [
+        (expiry > 0).then(|| {
+            format!(
+                "ZooKeeper's certificates are valid until {}\n",
+                units::time(expiry)
+            )
+        }),
+        (revoked > 0).then(|| {
+            format!(
+                "revoked everywhere: {}\n",
+                units::count(revoked, "access key")
+            )
+        }),
+    ];
+    lines.into_iter().flatten().collect()
 }
 
 fn access_keys(status: &StatusResponse) -> String {

@@ -1,6 +1,6 @@
 //! The HTTP server for operators, load balancers and Prometheus: `/health/live`, `/health/ready`,
-//! `/health/caught-up` and `/metrics`. They show no items and no secrets, so they need neither a key
-//! nor TLS.
+//! `/health/serving`, `/health/caught-up` and `/metrics`. They show no items and no secrets, so they
+//! need neither a key nor TLS.
 //! A process with a router also serves the [console](crate::console) here, which has its own rules.
 
 use std::convert::Infallible;
@@ -35,10 +35,12 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
 const LIVE: &str = "/health/live";
 const READY: &str = "/health/ready";
+const SERVING: &str = "/health/serving";
 const CAUGHT_UP: &str = "/health/caught-up";
 const METRICS_PATH: &str = "/metrics";
 /// The answer for all other paths.
-const ADVICE: &str = "try /health/live, /health/ready, /health/caught-up or /metrics\n";
+const ADVICE: &str =
+    "try /health/live, /health/ready, /health/serving, /health/caught-up or /metrics\n";
 
 const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -108,7 +110,7 @@ async fn serve(socket: Socket, reports: Arc<Reports>) {
     let (reports, peer) = (&*reports, &socket.connect_info());
     let service = service_fn(move |mut request: Request<Incoming>| async move {
         if let Some(console) = reports.console.get()
-            && ![LIVE, READY, CAUGHT_UP, METRICS_PATH].contains(&request.uri().path())
+            && ![LIVE, READY, SERVING, CAUGHT_UP, METRICS_PATH].contains(&request.uri().path())
         {
             request.extensions_mut().insert(Arc::clone(peer));
             return console.clone().oneshot(request).await;
@@ -128,6 +130,7 @@ async fn answer(method: &Method, path: &str, reports: &Reports) -> Response<Full
     let (status, kind, body) = match path {
         LIVE => (StatusCode::OK, JSON, "{\"live\":true}\n".to_owned()),
         READY => report(&reports.probes.health()),
+        SERVING => report(&reports.probes.serving()),
         CAUGHT_UP => report(&reports.probes.caught_up()),
         METRICS_PATH => {
             let health = reports.probes.health();

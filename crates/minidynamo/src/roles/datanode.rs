@@ -55,6 +55,10 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let admin_listen = settings.admin_listen.unwrap_or(DATANODE_ADMIN_LISTEN);
     let mut options = options(settings, data_dir, &raft, &sessions, &security)?;
     options.moved = args.once.moved_data_dir;
+    options.new_chroot = args.once.new_chroot;
+    if args.common.check_config {
+        return process::end_check(&log);
+    }
     process::run(&log, admin_listen, &security, async {
         let advertised = options.advertise.clone();
         let service = start(options, "--listen").await?;
@@ -77,6 +81,7 @@ pub(super) fn options(
     security: &Arc<Security>,
 ) -> Result<datanode::Options, Failure> {
     let tuning = settings.tuning(raft)?;
+    config::mount::check(settings.data_mount.as_deref(), Some(&data_dir))?;
     directory::check_single_node(&data_dir)?;
     let listen = settings.listen.unwrap_or(DATANODE_LISTEN);
     config::check_advertise(listen, settings.advertise.as_deref())?;

@@ -74,7 +74,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let zookeeper = config::over(&args.zookeeper, &file.zookeeper)?;
     let raft = config::over(&args.raft, &file.raft)?;
     let log = config::over(&args.log, &file.log)?;
-    let security = config::over(&args.security, &file.security)?;
+    let security = args.common.security(&args.security, &file.security)?;
     if args.common.print_config {
         return config::print_sections(&[
             config::section("dev", &settings)?,
@@ -101,6 +101,10 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         ..plan
     };
     let admin_listen = settings.admin_listen.unwrap_or(ROUTER_ADMIN_LISTEN);
+    config::mount::check(settings.data_mount.as_deref(), settings.data_dir.as_deref())?;
+    if args.common.check_config {
+        return process::end_check(&log);
+    }
     check_ports(&plan, admin_listen, settings.port)?;
     serve(plan, log, admin_listen)
 }
@@ -396,7 +400,7 @@ impl Dev {
             options.min_free_bytes = plan.min_free_bytes;
             options.shares_disk = true;
             // A copy of the directory of `dev` contains all nodes, so it is consistent.
-            options.moved = true;
+            (options.moved, options.new_chroot) = (true, true);
             node_role::start(options, "--listen")
         });
         Ok(Self {

@@ -5,7 +5,7 @@ use std::sync::{Mutex, OnceLock};
 use serde::Serialize;
 use tokio::sync::watch;
 
-/// The answer of `/health/ready` and `/health/caught-up`.
+/// The answer of `/health/ready`, `/health/serving` and `/health/caught-up`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct Health {
     /// All parts are ready.
@@ -23,6 +23,8 @@ pub(super) struct Probes {
     parts: Mutex<Option<Vec<(String, Probe)>>>,
     /// Whether the replicas of the process's data node have caught up. Set it before the parts.
     pub(super) catch_up: OnceLock<watch::Receiver<datanode::Health>>,
+    /// Asks the process's router.
+    pub(super) is_cut_off: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
 }
 
 impl Probes {
@@ -64,6 +66,13 @@ impl Probes {
             },
             _ => health,
         }
+    }
+
+    /// Like [`Self::health`], but not ready while the router is cut off.
+    pub(super) fn serving(&self) -> Health {
+        let mut health = self.health();
+        health.ready &= !self.is_cut_off.get().is_some_and(|ask| ask());
+        health
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Option<Vec<(String, Probe)>>> {

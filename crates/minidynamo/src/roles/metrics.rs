@@ -12,6 +12,7 @@ mod file_checks;
 
 use std::sync::{Arc, OnceLock};
 
+use coordination::Connect as _;
 use datanode::DataNodeService;
 use futures::future::BoxFuture;
 use router::{RequestMetrics, RouterService};
@@ -76,6 +77,13 @@ impl Metrics {
     /// The answer to Prometheus.
     pub(super) async fn render(&self, health: &Health, security: &Security) -> String {
         let mut text = Exposition::default();
+        text.add(
+            "minidynamo_build_info",
+            "gauge",
+            "Always 1. Labels: `version`.",
+            &[("version", api::RELEASE)],
+            1,
+        );
         text.gauge(
             "minidynamo_ready",
             "1 if /health/ready returns 200.",
@@ -190,6 +198,9 @@ fn add_sync(text: &mut Exposition, tables: &Tables) {
 }
 
 fn add_sessions(text: &mut Exposition, sessions: &Sessions) {
+    if let Some((seconds, _)) = sessions.certificate_expiry() {
+        text.gauge("minidynamo_zookeeper_certificate_expiry_timestamp_seconds", "When the first certificate that ZooKeeper's servers use expires. Only on routers with TLS.", seconds);
+    }
     text.gauge(
         "minidynamo_zookeeper_connected",
         "Sessions that are connected to ZooKeeper. A router or data node has one.",
@@ -204,7 +215,26 @@ fn add_sessions(text: &mut Exposition, sessions: &Sessions) {
     );
 }
 
+fn add_safety(text: &mut Exposition, metrics: &router::Metrics) {
+    text.gauge(
+        "minidynamo_serving",
+        "1 if the router passes /health/serving.",
+        u8::from(metrics.is_serving),
+    );
+    text.gauge(
+        "minidynamo_keys_differ",
+        "1 if the routers have different access keys or policies.",
+        u8::from(metrics.keys_differ),
+    );
+    text.gauge(
+        "minidynamo_revoked_keys_in_file",
+        "Keys in the router's file that it refuses, because the cluster has revoked them.",
+        metrics.revoked_keys_in_file,
+    );
+}
+
 fn add_router(text: &mut Exposition, metrics: &router::Metrics) {
+    add_safety(text, metrics);
     for request in &metrics.requests {
         let operation = ("operation", request.operation);
         for (outcome, count) in &request.outcomes {

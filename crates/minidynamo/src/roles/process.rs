@@ -22,6 +22,7 @@ use super::health::Probe;
 use super::log_writer::LogWriter;
 use super::logging;
 use super::metrics::Sources;
+use super::notify;
 use super::ports;
 use super::security::Security;
 use super::signals::Signals;
@@ -76,6 +77,12 @@ pub(super) trait Role {
 /// How long to wait for threads that are still running after the shutdown.
 const LAST_WAIT: Duration = Duration::from_secs(1);
 
+/// The last step of `--check-config`, in place of [`run`].
+pub(super) fn end_check(log: &log::Settings) -> Result<(), Failure> {
+    logging::start(log)?;
+    crate::output::print("the configuration is valid")
+}
+
 /// Runs a role until a signal or an error ends it.
 pub(super) fn run<R: Role>(
     log: &log::Settings,
@@ -125,6 +132,12 @@ async fn live<R: Role>(
     if let Some(node) = role.node() {
         reports.probes.catch_up.get_or_init(|| node.catch_up());
     }
+    if let Some(router) = role.router() {
+        reports
+            .probes
+            .is_cut_off
+            .get_or_init(|| Box::new(router.is_cut_off()));
+    }
     reports.probes.set(role.probes());
     reports.metrics.set(role.metrics());
     let console = role.router().map(|router| {
@@ -132,7 +145,12 @@ async fn live<R: Role>(
         tracing::info!("the console is at {url}");
         url
     });
-    let served = serve(&role, &console.unwrap_or_default(), &mut signals).await;
+    let console = console.unwrap_or_default();
+    let served = tokio::select! {
+        biased;
+        served = serve(&role, &console, &mut signals) => served,
+        never = notify::when_caught_up(&reports.probes, role.node(), role.metrics().sessions) => match never {},
+    };
     signals.exit_at_next();
     match &served {
         Ok(()) => tracing::info!("received a signal: finishing the requests in flight"),

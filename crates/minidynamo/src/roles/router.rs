@@ -25,7 +25,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let backup = config::over(&args.backup, &file.backup)?;
     let triggers = config::over(&args.triggers, &file.triggers)?;
     let zookeeper = config::over(&args.zookeeper, &file.zookeeper)?;
-    let security = config::over(&args.security, &file.security)?;
+    let security = args.common.security(&args.security, &file.security)?;
     let log = config::over(&args.log, &file.log)?;
     if args.common.print_config {
         return config::print_sections(&[
@@ -44,6 +44,9 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let admin_listen = settings.admin_listen.unwrap_or(ROUTER_ADMIN_LISTEN);
     let mut options = options(settings, &dynamodb, &backup, &sessions, &security)?;
     options.functions = triggers.open(file.functions)?;
+    if args.common.check_config {
+        return process::end_check(&log);
+    }
     process::run(&log, admin_listen, &security, async {
         let advertised = options.advertise.clone();
         let service = start(options, "--listen").await?;

@@ -26,7 +26,7 @@ use crate::failure::Failure;
 pub fn run(args: &Args) -> Result<(), Failure> {
     let file = File::load(args.common.config.as_deref(), File::defaults())?;
     let settings = config::over(&args.settings, &file.server)?;
-    let security = config::over(&args.security, &file.security)?;
+    let security = args.common.security(&args.security, &file.security)?;
     let mut dynamodb = config::over(&args.dynamodb, &file.dynamodb)?;
     let backup = config::over(&args.backup, &file.backup)?;
     let triggers = config::over(&args.triggers, &file.triggers)?;
@@ -52,11 +52,15 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let sessions = Sessions::new(&hosts, settings.session_timeout, &zookeeper, &security)?;
     let (node, router) = settings.parts(&mut dynamodb)?;
     let mut node = node_role::options(node, data_dir, &raft, &sessions, &security)?;
+    node.new_chroot = args.once.new_chroot;
     node.moved = args.once.moved_data_dir;
     let mut router = router_role::options(router, &dynamodb, &backup, &sessions, &security)?;
     router.functions = triggers.open(file.functions)?;
     router.local_nodes = node.local_nodes.clone();
     router.also_listen = for_own_commands(router.listen);
+    if args.common.check_config {
+        return process::end_check(&log);
+    }
     process::run(&log, admin_listen, &security, async {
         // The router comes first, so that a port conflict is found before any data is touched.
         let service = router_role::start(router, "--grpc-port").await?;

@@ -16,7 +16,10 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use coordination::records::{ClusterRecord, Record as _};
+use coordination::tree::Node;
 use coordination::{Connect, Error, Server, SessionState, SharedCoordination};
+use model::ClusterId;
 use model::address::is_loopback;
 use tls::Files;
 use tokio::net::TcpStream;
@@ -247,6 +250,58 @@ impl Connect for Sessions {
             Err(_) => {}
         }
         session
+    }
+
+    async fn check_servers(&self) -> Vec<Server> {
+        match self.monitor.get() {
+            Some(monitor) => monitor.check_now().await,
+            None => Vec::new(),
+        }
+    }
+
+    fn certificate_expiry(&self) -> Option<(u64, String)> {
+        let certificates = self.monitor.get()?.certificates();
+        certificates
+            .map(|(der, address)| (tls::expiry(&der.into()), address))
+            .min()
+    }
+
+    fn chroot(&self) -> Option<&str> {
+        let path = self.options.hosts.strip_prefix(&self.servers)?;
+        Some(if path.is_empty() {
+            coordination::path::ROOT
+        } else {
+            path
+        })
+    }
+
+    async fn cluster_at(&self, chroot: &str) -> Result<Option<ClusterId>, Error> {
+        let read = async |root: &str, path: &str| {
+            let hosts = format!("{}{root}", self.servers);
+            let session = ConnectOptions {
+                hosts,
+                ..self.options.clone()
+            }
+            .connect()
+            .await?;
+            let znode = session.get(&format!("{path}{}", Node::Cluster)).await;
+            session.close().await;
+            znode
+        };
+        // A session creates its chroot, so one at the root comes first.
+        let chroot = chroot.trim_end_matches('/');
+        for (root, path) in [("", chroot), (chroot, "")] {
+            match read(root, path).await {
+                Err(Error::Refused { .. }) => {}
+                znode => {
+                    return Ok(znode?.and_then(|it| {
+                        Some(ClusterRecord::decode_content(&it.data).ok()?.cluster_id)
+                    }));
+                }
+            }
+        }
+        // The tree belongs to another user.
+        Ok(None)
     }
 
     fn servers(&self) -> Vec<Server> {

@@ -26,6 +26,7 @@ mod lifecycle;
 mod listener;
 mod local;
 mod lost_answers;
+mod maintenance;
 mod many;
 mod metrics;
 mod migrate;

@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use tokio::process::Command;
 
 use crate::metrics::CERTIFICATE_EXPIRY;
-use crate::support::{BINARY, Directory, Output, dev, eventually, metrics_of};
+use crate::support::{BINARY, Directory, Output, admin_address, dev, eventually, metrics_of};
 
 #[tokio::test(flavor = "multi_thread")]
 #[allow(clippy::too_many_lines)] // One session, step by step.
@@ -148,7 +148,43 @@ async fn one_switch_secures_dev_and_its_files_are_read_again() {
     ok("minidynamo certs create certs --hosts db.example", &[]).await;
     reload_until("Security", false).await;
     fs::write(path("other.json"), r#"{"Statement": []}"#).unwrap();
+    let keys = "certs/cluster/keys.toml";
+    let same_keys = format!("minidynamo status --same-keys {keys}");
+    ok(&same_keys, &operator).await;
+    ok("minidynamo key create leaked --rights read", &operator).await;
+    fs::copy(path(keys), path("copy.toml")).unwrap();
+    ok(
+        "minidynamo key revoke leaked --everywhere --access-keys copy.toml",
+        &operator,
+    )
+    .await;
+    reload_until("revoked access keys (leaked)", true).await;
+    assert_eq!(run(&same_keys, &operator).await.code, 1);
+    fs::rename(path("copy.toml"), path(keys)).unwrap();
+    reload_until("Security", false).await;
     ok("minidynamo status --check-keys", &operator).await;
+
+    fs::write(
+        path("log"),
+        format!("{}\n2027-01-01T00:00:00Z {secret}", dev.stderr()),
+    )
+    .unwrap();
+    let admin = admin_address(&dev);
+    ok(
+        &format!("minidynamo report --out report.tgz --log log --admin {admin}"),
+        &operator,
+    )
+    .await;
+    let report = ok("/bin/tar -xzOf report.tgz", &[]).await;
+    for part in [
+        "shop-orders",
+        "minidynamo_build_info{",
+        "Z (hidden)",
+        "all processes run release",
+    ] {
+        assert!(report.contains(part), "{part}");
+    }
+    assert!(!report.contains(secret) && !report.contains("hot-key"));
     ok(
         "minidynamo key create other --policy other.json --certs certs/cluster",
         &[],

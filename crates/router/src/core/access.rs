@@ -8,6 +8,7 @@
 //! | [`keyring`] | holds the access keys, which can change while the router runs |
 //! | [`issuers`] | holds the public keys of the issuers of web tokens |
 //! | [`last_used`] | records when each key was last used |
+//! | [`revoked`] | shares the keys that are revoked for good |
 //! | [`limits`] | limits the rate of a key |
 //! | [`visit`] | holds the key of one operation, and what the audit log says about it |
 //! | [`audit`] | writes the audit log |
@@ -21,6 +22,7 @@ pub(crate) mod issuers;
 pub(crate) mod keyring;
 pub(crate) mod last_used;
 pub(crate) mod limits;
+pub(crate) mod revoked;
 pub(crate) mod sources;
 pub(crate) mod visit;
 

@@ -36,7 +36,7 @@ mod streams;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use ::dynamodb::access::Right;
 use api::Error;
@@ -62,6 +62,7 @@ use crate::core::health::Health;
 use crate::core::metrics::{Metrics, Requests};
 use crate::core::options::Options;
 use crate::core::own_writes::OwnWrites;
+use crate::core::serving;
 use crate::core::session::Sessions;
 use crate::core::tables::describe;
 use crate::core::transaction::Transactions;
@@ -82,6 +83,8 @@ pub(crate) struct Database {
     pub(crate) requests: Requests,
     pub(crate) activity: Activity,
     pub(crate) insecure: Insecure,
+    /// See [`serving`].
+    pub(super) is_cut_off: AtomicBool,
     /// A test holds or delays the global indexes, so reads don't wait for them.
     pub(crate) indexes_lag: AtomicBool,
     /// Why the router does not speak DynamoDB's protocol, although it should.
@@ -129,6 +132,7 @@ impl Database {
             health: watch::Sender::new(Health::starting()),
             requests: Requests::default(),
             insecure: Insecure::default(),
+            is_cut_off: AtomicBool::new(false),
             indexes_lag: AtomicBool::new(false),
             no_dynamodb,
             request_ids: RequestIds::new(clock),
@@ -141,6 +145,10 @@ impl Database {
         self.admin.now_millis()
     }
 
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.is_cut_off.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn metrics(&self) -> Metrics {
         let snapshot = self.directory.snapshot();
         let tables = snapshot.tables().map(|entry| &entry.value);
@@ -150,7 +158,11 @@ impl Database {
             let splits = self.admin.reports.splits.lock();
             (splits.splitting, splits.oversized.len())
         };
+        let keyring = self.options.access.keyring.as_ref();
         Metrics {
+            is_serving: self.health.borrow().ready && !self.is_cut_off(),
+            keys_differ: self.admin.shared.share.roster.borrow().has_different_keys(),
+            revoked_keys_in_file: keyring.map_or(0, |it| it.current().refused.len()),
             splitting_shards,
             oversized_shards,
             requests: self.requests.show(),
@@ -202,7 +214,8 @@ impl Database {
 
     /// What this router does not do, and why.
     fn notices(&self) -> Vec<String> {
-        self.no_dynamodb.iter().cloned().collect()
+        let cut_off = self.is_cut_off().then(|| serving::CUT_OFF.to_owned());
+        self.no_dynamodb.iter().cloned().chain(cut_off).collect()
     }
 
     /// The number of items and their size: of the table, and of each index by name.

@@ -42,6 +42,12 @@ pub struct Metrics {
     pub down_zookeeper_servers: usize,
     /// This router can't use the cluster's backup store.
     pub has_backup_store_trouble: bool,
+    /// The router is ready, and reaches a majority for at least half of the shards.
+    pub is_serving: bool,
+    /// Some routers have other access keys or policies than others.
+    pub keys_differ: bool,
+    /// The keys in this router's file that the cluster has revoked.
+    pub revoked_keys_in_file: usize,
     /// The tables that have an archive or are loading.
     pub backups: Vec<TableBackups>,
     /// All triggers of the cluster.

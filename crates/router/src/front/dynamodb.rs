@@ -165,6 +165,8 @@ impl Service {
             let controls = self.controls.as_ref();
             return controls.map_or(Ok(None), |it| it.role(&head.headers));
         };
+        let known = self.database.knows_revocations();
+        known.map_err(|it| Error::new(::dynamodb::Exception::InternalServer, it.to_string()))?;
         let signed = SignedRequest {
             method: head.method.as_str(),
             path: head.uri.path(),

@@ -19,6 +19,7 @@ mod operate;
 mod plain;
 pub(crate) mod put;
 mod quarantined;
+mod safety;
 pub(crate) mod scan;
 mod sender;
 pub(crate) mod server;
@@ -232,6 +233,30 @@ impl v1::cluster_server::Cluster for Services {
     ) -> Result<Response<v1::DrainNodeResponse>, Status> {
         let (message, accepted) = self.admin(request)?;
         accepted.respond(nodes::drain_node(&self.database, message, accepted.call()).await)
+    }
+
+    async fn ok_to_stop(
+        &self,
+        request: Request<v1::OkToStopRequest>,
+    ) -> Result<Response<v1::OkToStopResponse>, Status> {
+        let (message, accepted) = self.admin(request)?;
+        accepted.respond(safety::ok_to_stop(&self.database, message, accepted.call()).await)
+    }
+
+    async fn release_hold(
+        &self,
+        request: Request<v1::ReleaseHoldRequest>,
+    ) -> Result<Response<v1::ReleaseHoldResponse>, Status> {
+        let (message, accepted) = self.admin(request)?;
+        accepted.respond(safety::release_hold(&self.database, message, accepted.call()).await)
+    }
+
+    async fn revoke_key(
+        &self,
+        request: Request<v1::RevokeKeyRequest>,
+    ) -> Result<Response<v1::RevokeKeyResponse>, Status> {
+        let (message, accepted) = self.admin(request)?;
+        accepted.respond(safety::revoke_key(&self.database, message, accepted.call()).await)
     }
 
     async fn move_replica(

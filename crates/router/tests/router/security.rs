@@ -22,6 +22,8 @@ use serde_json::{Value, json};
 
 use crate::rights::{KEYS, keys_without, send, start_with};
 use crate::support::cluster::Cluster;
+use crate::support::eventually;
+use crate::support::flaky::Flaky;
 
 fn files(text: &str) -> KeyFiles {
     KeyFiles {
@@ -157,6 +159,7 @@ pub fn sample(route: &str) -> (Right, Vec<u8>) {
         "ForgetNode" | "DrainNode" | "DropQuarantined" | "KeepQuarantined" => {
             (Operator, node.to_owned().encode_to_vec())
         }
+        "OkToStop" | "ReleaseHold" | "RevokeKey" => (Operator, node.to_owned().encode_to_vec()),
         "MoveReplica" => (
             Operator,
             of!(MoveReplicaRequest {
@@ -443,6 +446,68 @@ async fn revoked_keys_stay_out() {
 }
 
 #[tokio::test]
+async fn the_cluster_remembers_a_revoked_key() {
+    let (cluster, router, keyring) = start(KEYS, |_| {}).await;
+    let operator = client(&router, "operator");
+    let revoke = async |id: &str, fingerprint: &str| {
+        let request = v1::RevokeKeyRequest {
+            id: id.into(),
+            fingerprint: fingerprint.into(),
+        };
+        operator
+            .revoke_key(&request)
+            .await
+            .map_err(|it| it.reason().unwrap())
+    };
+    // It needs no table, and so no ZooKeeper.
+    let works = async |router, key| {
+        send(router, key, "DescribeLimits", &json!({}))
+            .await
+            .get("__type")
+            .is_none()
+    };
+    assert_eq!(revoke("operator", "").await, Err(Reason::ConditionFailed));
+    assert_eq!(revoke("nobody", "").await, Err(Reason::InvalidRequest));
+    assert_eq!(revoke("writer", "../x").await, Err(Reason::InvalidRequest));
+    for _ in 0..2 {
+        assert_eq!(
+            revoke("writer", "").await,
+            Ok(v1::RevokeKeyResponse::default())
+        );
+        assert!(!works(&router, "writer").await, "accepted");
+        keyring.reload_files(files(&format!("{KEYS}\n")));
+    }
+
+    // Stored fingerprints must keep their meaning.
+    let (store, path) = (
+        cluster.store.session(),
+        "/revoked/a4a1f191192738384914f6e9bc356e6b",
+    );
+    store.delete(path, 0).await.unwrap();
+    eventually("it is written back", async || {
+        store.get(path).await.unwrap().is_some()
+    })
+    .await;
+
+    let way = Flaky::new(&cluster.store);
+    way.cut();
+    let mut options = cluster.options_through(&way);
+    options.access.keyring = Some(Arc::new(Keyring::load(&files(KEYS)).unwrap()));
+    options.dynamodb = Some(router::DynamoDb::new("127.0.0.1:0".parse().unwrap()));
+    let returned = router::start(options).await.unwrap();
+    assert!(!works(&returned, "writer").await, "accepted");
+    way.mend();
+    returned.ready().await.unwrap();
+    assert!(!works(&returned, "writer").await && works(&returned, "reader").await);
+    assert_eq!(
+        revoke("reader", "").await,
+        Ok(v1::RevokeKeyResponse::default())
+    );
+    assert!(!works(&returned, "reader").await);
+    assert_eq!(returned.metrics()().revoked_keys_in_file, 2);
+}
+
+#[tokio::test]
 async fn limits_hold() {
     let limited = |id| {
         format!(
@@ -608,6 +673,16 @@ fn mistakes_with_keys_are_noticed() {
         Mutant("ConsoleControlsUnchecked"),
         the_console_shows_the_controls_only_to_an_operator,
         "admin:secret",
+    );
+    assert_noticed(
+        Mutant("ReloadRevivesKey"),
+        the_cluster_remembers_a_revoked_key,
+        "Ok(",
+    );
+    assert_noticed(
+        Mutant("KeysBeforeRevocations"),
+        the_cluster_remembers_a_revoked_key,
+        "accepted",
     );
     assert_noticed(Mutant("DebtIgnored"), limits_hold, "served in debt");
     assert_noticed(

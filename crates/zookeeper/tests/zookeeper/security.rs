@@ -79,6 +79,7 @@ async fn furnish(session: SharedCoordination) -> Election {
     .await
     .unwrap();
     let router = RouterRecord {
+        release: String::new(),
         backup_store: None,
         backup_store_trouble: None,
         offer: coordination::records::RouterOffer::default(),

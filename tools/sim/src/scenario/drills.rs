@@ -16,6 +16,7 @@ pub enum Drill {
     Restore,
     Trigger,
     CutLink,
+    Stopping,
 }
 
 const FAR: [u64; 3] = [150; 3];
@@ -90,6 +91,11 @@ pub(super) fn full_link_restore() -> Scenario {
 pub(super) fn full_link_trigger() -> Scenario {
     let about = "a trigger that reads a long stream fills the connections between regions";
     full_link(Drill::Trigger, "full-link-trigger", about)
+}
+
+pub(super) fn stopping() -> Scenario {
+    let about = "operators stop each node that `ok-to-stop` allows, also during faults";
+    scripted(Drill::Stopping, ANY, 2000, base("stopping", about))
 }
 
 pub(super) fn cut_link() -> Scenario {

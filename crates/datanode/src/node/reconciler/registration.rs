@@ -55,6 +55,23 @@ impl Reconciler {
         }
     }
 
+    /// A mistyped chroot looks like a store that has lost its data. The node would fill it, and
+    /// its shards would then have two controllers.
+    pub(super) async fn check_chroot(&self) -> Result<(), End> {
+        let given = self.coordination.chroot().filter(|_| !self.new_chroot);
+        if let Some((given, own)) = given.zip(self.data_dir.cluster())
+            && let Some(last) = self.data_dir.chroot().filter(|it| it != given)
+            && self.coordination.cluster_at(&last).await? == Some(own)
+        {
+            return Err(End::Fatal(format!(
+                "--zookeeper names the chroot {given}, but this node's cluster {own} is at {last}: \
+                 correct the path. To move the cluster, stop all its processes, and start each \
+                 data node once with --new-chroot"
+            )));
+        }
+        Ok(())
+    }
+
     /// Joins the store's cluster. If the store has lost its cluster id, it gets the id back from
     /// this node. An empty store gets a new id from a node that has never joined a cluster.
     ///

@@ -391,6 +391,9 @@ async function offersAReaderOnlyReading() {
 }
 
 async function drainsANode() {
+  await press(/^May it stop/);
+  await click("Check");
+  await see("may stop now");
   await press(/^Drain /);
   await click("Drain");
   await page.getByRole("button", { name: /^Stop draining / }).click();

@@ -29,6 +29,8 @@ const OWN_ID: &str = "own process";
 /// working on open connections and streams too.
 pub struct Keyring {
     keys: ArcSwap<Keys>,
+    /// The fingerprints of the [revoked](super::revoked) keys. Locked while `keys` is replaced.
+    revoked: Mutex<BTreeSet<String>>,
     own_secret: String,
     last_used: Mutex<KeysUsedRecord>,
     /// Notified when [`last_used`](Self::last_used()) has news.
@@ -38,6 +40,8 @@ pub struct Keyring {
 /// One version of the file of access keys.
 pub(crate) struct Keys {
     pub(crate) file: Arc<AccessKeys>,
+    /// The revoked keys, which were taken out of `file`.
+    pub(crate) refused: Vec<AccessKey>,
     pub(crate) issuers: Issuers,
     verifier: Verifier,
     grants: HashMap<String, Arc<Grant>>,
@@ -138,6 +142,7 @@ impl Keys {
             temporary: Cache::new(CACHED_TEMPORARY_KEYS),
             checksum,
             source: None,
+            refused: Vec::new(),
             file,
         }
     }
@@ -189,6 +194,7 @@ impl Keyring {
     fn holding(keys: Keys) -> Self {
         Self {
             keys: ArcSwap::from_pointee(keys),
+            revoked: Mutex::default(),
             own_secret: format!("{:032x}", rand::random::<u128>()),
             last_used: Mutex::default(),
             used: Notify::new(),
@@ -207,6 +213,7 @@ impl Keyring {
     /// Uses these files from now on, and returns whether they have changed. One that can't be loaded keeps
     /// its last good version.
     pub fn reload_files(&self, files: KeyFiles) -> bool {
+        let revoked = self.revoked.lock();
         let old = self.current();
         if old.source.as_ref() == Some(&files) {
             return false;
@@ -216,9 +223,43 @@ impl Keyring {
             file = AccessKeys::default();
         }
         if !mutant!(KeysNotReloaded) {
-            (self.keys).store(Arc::new(Keys::loaded(file, files, Some(&old))));
+            let refused =
+                file.remove(|it| revoked.contains(&it.fingerprint()) && !mutant!(ReloadRevivesKey));
+            self.keys.store(Arc::new(Keys {
+                refused,
+                ..Keys::loaded(file, files, Some(&old))
+            }));
         }
         true
+    }
+
+    /// Refuses the keys with these fingerprints from now on, in every version of the file.
+    pub(super) fn revoke(&self, fingerprints: impl IntoIterator<Item = String>) {
+        let mut revoked = self.revoked.lock();
+        revoked.extend(fingerprints);
+        let is_revoked = |it: &AccessKey| revoked.contains(&it.fingerprint());
+        let old = self.current();
+        if old.file.iter().any(is_revoked) {
+            let mut file = (*old.file).clone();
+            let refused = [old.refused.clone(), file.remove(is_revoked)].concat();
+            let keys = Keys::new(Arc::new(file), old.checksum, Some(&old));
+            self.keys.store(Arc::new(Keys {
+                refused,
+                source: old.source.clone(),
+                ..keys
+            }));
+        }
+    }
+
+    /// The fingerprints of all revoked keys.
+    pub(crate) fn revoked(&self) -> BTreeSet<String> {
+        self.revoked.lock().clone()
+    }
+
+    /// Tells them apart from those that other routers know. `None` if there are none.
+    pub(crate) fn revoked_checksum(&self) -> Option<u32> {
+        let all: String = self.revoked.lock().iter().map(String::as_str).collect();
+        (!all.is_empty()).then(|| crc32fast::hash(all.as_bytes()))
     }
 
     /// Why the keys in use are not those of the files.

@@ -33,6 +33,12 @@ pub(crate) struct Roster {
 }
 
 impl Roster {
+    /// Whether some routers have other access keys or policies than others.
+    pub(crate) fn has_different_keys(&self) -> bool {
+        let checksums = self.routers.values().filter_map(|it| it.security.keys);
+        checksums.clone().min() != checksums.max()
+    }
+
     pub(super) fn new(
         routers: BTreeMap<RouterId, RouterRecord>,
         controller: Option<RouterId>,

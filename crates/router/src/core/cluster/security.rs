@@ -79,6 +79,7 @@ mod tests {
             .map(|(&(host, tls, keys, warnings), id)| {
                 let warnings = warnings.iter().map(ToString::to_string).collect();
                 let record = RouterRecord {
+                    release: String::new(),
                     backup_store: None,
                     backup_store_trouble: None,
                     offer: coordination::records::RouterOffer::default(),
@@ -87,6 +88,7 @@ mod tests {
                     dynamodb: Some(format!("{host}:8000")),
                     level: model::Level::CURRENT,
                     security: RouterSecurity {
+                        revoked: None,
                         tls,
                         keys,
                         warnings,

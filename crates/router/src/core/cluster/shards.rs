@@ -152,7 +152,7 @@ fn judge(cluster: &Cluster<'_>) -> Shards {
 }
 
 /// The shards that serve a row's hashes: its children if it is retired, or else itself.
-fn serving(cluster: &Cluster<'_>, id: ShardId, row: &Shard) -> Vec<Shard> {
+pub(super) fn serving(cluster: &Cluster<'_>, id: ShardId, row: &Shard) -> Vec<Shard> {
     let at = row
         .nodes
         .iter()

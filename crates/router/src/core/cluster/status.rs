@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::Error;
-use coordination::records::{EntryState, MemberRecord, RouterRecord, RouterSecurity};
+use coordination::records::{
+    EntryState, MaintenanceRecord, MemberRecord, RouterRecord, RouterSecurity,
+};
 use coordination::{Server, registry};
 use model::{ClusterId, Level, NodeId, RouterId, Table, TableState};
 use tokio::time::{Instant, timeout_at};
@@ -13,6 +15,7 @@ use tokio::time::{Instant, timeout_at};
 use super::disks;
 use super::links;
 use super::list_nodes::NodeReport;
+use super::maintenance;
 use super::security;
 use super::shards::Shards;
 use super::splits::{self, SplitCounts};
@@ -41,6 +44,7 @@ pub(crate) struct Status {
     pub(crate) nodes: Vec<NodeReport>,
     pub(crate) zookeeper: Vec<Server>,
     pub(crate) homes: Vec<Home>,
+    pub(crate) maintenance: Option<MaintenanceRecord>,
     /// Has the tables.
     pub(crate) snapshot: Arc<Snapshot>,
     pub(crate) shards: Shards,
@@ -108,6 +112,10 @@ pub(crate) async fn status(
     let zookeeper = admin.options.coordination.servers();
     let down = zookeeper.iter().filter_map(zookeeper_trouble);
     notices.extend(down.map(|trouble| format!("{trouble}. Start it, or replace it.")));
+    notices.extend(super::zookeeper::expiry_notice(admin));
+    let maintenance = Some(snapshot.maintenance.clone())
+        .filter(|it| maintenance::is_active(it, &placed, admin.now_millis()));
+    notices.extend(maintenance.iter().map(|it| maintenance::describe(it) + "."));
     notices.extend(links::notices(&placed));
     notices.extend(backup_stores(&cluster));
     notices.extend(security::notices(
@@ -142,6 +150,7 @@ pub(crate) async fn status(
         nodes: nodes.collect(),
         zookeeper,
         homes,
+        maintenance,
         snapshot,
         shards,
         splits,

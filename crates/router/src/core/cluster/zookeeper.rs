@@ -13,6 +13,16 @@ use rpc::DISTANT;
 
 use crate::core::admin::Admin;
 
+/// Says so if a server's certificate expires within 30 days. A server reads a renewed one only at its
+/// start.
+pub(super) fn expiry_notice(admin: &Admin) -> Option<String> {
+    let (seconds, address) = admin.options.coordination.certificate_expiry()?;
+    (seconds < admin.now_millis() / 1000 + 30 * 86_400).then(|| {
+        let time = ::dynamodb::time::utc(seconds * 1000);
+        format!("The certificate of ZooKeeper server {address} expires at {time}: renew it, and restart that server.")
+    })
+}
+
 /// What this router announces. Without distance it stays empty, and so causes no write.
 pub(crate) fn distances(admin: &Admin, store: &dyn Coordination) -> RouterDistances {
     let snapshot = admin.directory.snapshot();

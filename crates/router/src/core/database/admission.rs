@@ -7,8 +7,10 @@ use coordination::records::RouterSecurity;
 use environment::Connection;
 
 use super::Database;
-use crate::core::access::Demands;
 use crate::core::access::audit::{Entry, Outcome};
+use crate::core::access::keyring::Keyring;
+use crate::core::access::{Demands, revoked};
+use crate::core::directory::unavailable;
 use crate::core::metrics::Kind;
 
 impl Database {
@@ -47,14 +49,27 @@ impl Database {
         }
     }
 
+    /// Fails until the router's first session, because it does not know which keys are revoked.
+    pub(crate) fn knows_revocations(&self) -> Result<(), api::Error> {
+        if self.sessions.cluster().is_some() || mutant!(KeysBeforeRevocations) {
+            return Ok(());
+        }
+        Err(unavailable("this router has not read the revoked keys yet"))
+    }
+
     /// What this router tells the others for `status`.
     pub(crate) fn security(&self) -> RouterSecurity {
         let access = &self.options.access;
         let mut protection = self.options.environment.network.protection();
         protection.warnings.extend(self.insecure.warning());
+        let keyring = access.keyring.as_deref();
+        protection
+            .warnings
+            .extend(keyring.and_then(revoked::warning));
         RouterSecurity {
+            revoked: keyring.and_then(Keyring::revoked_checksum),
             tls: protection.tls,
-            keys: access.keyring.as_ref().map(|keys| keys.checksum()),
+            keys: keyring.map(Keyring::checksum),
             warnings: protection.warnings,
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use coordination::Coordination;
-use coordination::records::{BackupIdsRecord, decode_at};
+use coordination::records::{BackupIdsRecord, MaintenanceRecord, decode_at};
 use coordination::registry::{self, Error};
 use coordination::tree::Node;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
@@ -98,4 +98,15 @@ fn usable<R>(read: Result<Option<R>, Error>) -> Result<Option<R>, Error> {
         }
         read => read,
     }
+}
+
+/// The hold of `ok-to-stop` and its version. A damaged one counts as none, so that the next one mends it.
+pub(crate) async fn maintenance(
+    store: &dyn Coordination,
+) -> Result<(MaintenanceRecord, Option<i32>), coordination::Error> {
+    let Some(znode) = store.get(&Node::Maintenance.path()).await? else {
+        return Ok(Default::default());
+    };
+    let hold = coordination::records::decode_at(&Node::Maintenance, &znode.data);
+    Ok((hold.unwrap_or_default(), Some(znode.stat.version)))
 }

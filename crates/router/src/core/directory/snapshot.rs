@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use coordination::records::MemberRecord;
+use coordination::records::{MaintenanceRecord, MemberRecord};
 use coordination::registry::Versioned;
 use model::{ClusterId, NodeId, Shard, Table, TableId};
 use rustc_hash::FxHashMap;
@@ -26,6 +26,8 @@ pub(crate) struct Snapshot {
     pub(crate) live: BTreeSet<NodeId>,
     /// See [`BackupIdsRecord`](coordination::records::BackupIdsRecord).
     pub(crate) backup_ids: Vec<ClusterId>,
+    /// The controller clears it soon after it has ended.
+    pub(crate) maintenance: MaintenanceRecord,
     /// Whether everything has been read at least once.
     pub(crate) complete: bool,
 }

@@ -42,7 +42,7 @@ struct Dirty {
     all_tables: bool,
     tables: BTreeSet<TableId>,
     /// The members and the live nodes are few and small, so the task reads each set as a whole.
-    /// It reads the ids for backups with the members.
+    /// It reads the ids for backups and the hold with the members.
     members: bool,
     live: bool,
 }
@@ -64,7 +64,7 @@ impl Dirty {
     /// Records a change below `parent`.
     fn note(&mut self, parent: &Node, change: Change) {
         match (parent, change) {
-            (Node::Members | Node::BackupIds, _) => self.members = true,
+            (Node::Members | Node::BackupIds | Node::Maintenance, _) => self.members = true,
             (Node::Nodes, _) => self.live = true,
             (_, Change::Everything) => self.all_tables |= !mutant!(ReconnectUnread),
             (_, Change::Paths(paths)) => {
@@ -99,8 +99,9 @@ impl DirectorySync<'_> {
             watch(store, &Node::Members),
             watch(store, &Node::Nodes),
             watch(store, &Node::BackupIds),
+            watch(store, &Node::Maintenance),
         );
-        let (mut tables, mut members, mut live, mut backup_ids) = match watches {
+        let (mut tables, mut members, mut live, mut backup_ids, mut hold) = match watches {
             Ok(watches) => watches,
             Err(error) => return error.into(),
         };
@@ -130,6 +131,7 @@ impl DirectorySync<'_> {
             let (parent, change) = tokio::select! {
                 biased;
                 change = backup_ids.changed() => (Node::BackupIds, change),
+                change = hold.changed() => (Node::Maintenance, change),
                 change = tables.changed() => (Node::Tables, change),
                 change = members.changed() => (Node::Members, change),
                 change = live.changed() => (Node::Nodes, change),
@@ -174,7 +176,10 @@ impl DirectorySync<'_> {
                 }
                 (record, _) => snapshot.backup_ids = record.ids,
             }
-            let listing = registry::read_members(store).await?;
+            let (listing, hold) =
+                futures::join!(registry::read_members(store), read::maintenance(store));
+            let listing = listing?;
+            snapshot.maintenance = hold?.0;
             // If a node's record is damaged, keep its last known address.
             snapshot
                 .members

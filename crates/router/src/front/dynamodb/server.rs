@@ -11,7 +11,7 @@
 //! | a call for [another service](super::other_services) | an error that says how it got here |
 //!
 //! Other paths, such as `/health/ready`, get the same responses as `/`. Only `/health/live` does not
-//! depend on readiness.
+//! depend on readiness. `/health/serving` also fails while the router is [cut off](crate::core::serving).
 //!
 //! Without access keys it serves only some [sources](crate::core::access::sources). With TLS, only operations need
 //! it, so that health checks work in plaintext.
@@ -55,6 +55,7 @@ use crate::core::access::USE_TLS;
 use crate::core::access::sources::Sources;
 use crate::core::metrics::Kind;
 use crate::core::options::DynamoDb;
+use crate::core::serving::CUT_OFF;
 
 /// The longest body that DynamoDB accepts, in bytes. It holds before and after unpacking.
 pub(super) const MAX_BODY_BYTES: usize = 16 << 20;
@@ -66,6 +67,7 @@ pub(super) static TARGET: HeaderName = HeaderName::from_static("x-amz-target");
 static CHECKSUM: HeaderName = HeaderName::from_static("x-amz-crc32");
 static REQUEST_ID: HeaderName = HeaderName::from_static("x-amzn-requestid");
 
+const SERVING: &str = "/health/serving";
 const TOO_MANY_VALUES: &str =
     "The request has more values than the memory for one request can hold. Split it into several";
 
@@ -135,6 +137,8 @@ async fn serve_connection(client: Arc<Client>, socket: Socket, stop: Cancellatio
             match response.extensions().get::<Lost>() {
                 // After an error, hyper closes the connection.
                 Some(Lost) => Err(std::io::Error::from(std::io::ErrorKind::ConnectionAborted)),
+                // The client's next attempt passes the balancer again.
+                None if client.service.database.is_cut_off() => Ok(closing(response)),
                 None => Ok(response),
             }
         }
@@ -183,7 +187,10 @@ async fn respond(
         return refused(StatusCode::FORBIDDEN, &error);
     }
     let origin = request.headers().get(ORIGIN).cloned();
-    let is_probe = matches!(request.uri().path(), "/health/ready" | "/health/live");
+    let is_probe = matches!(
+        request.uri().path(),
+        "/health/ready" | "/health/live" | SERVING
+    );
     let has_form = request.method() == Method::POST
         || request.method() == Method::GET && !is_probe && request.uri().query().is_some();
     let mut response = match *request.method() {
@@ -298,6 +305,12 @@ fn health(service: &Service, request: &Request<Body>) -> HttpResponse {
     let is_ready = service.database.health.borrow().ready;
     if !is_ready && request.uri().path() != "/health/live" {
         return plain(StatusCode::SERVICE_UNAVAILABLE, NOT_READY);
+    }
+    if service.database.is_cut_off() && request.uri().path() == SERVING {
+        return plain(
+            StatusCode::SERVICE_UNAVAILABLE,
+            format!("not serving: {CUT_OFF}\n"),
+        );
     }
     let headers = request.headers();
     let host = headers.get(HOST).and_then(|host| host.to_str().ok());

@@ -50,6 +50,7 @@ pub(super) fn node_status(node: &NodeReport) -> NodeStatus {
         replicas: answer.replica_count,
         leaders: answer.leader_count,
         items: answer.items,
+        release: answer.release.clone(),
         bytes: answer.bytes,
         quarantined: answer.quarantined,
         trouble: answer.trouble.clone(),

@@ -99,6 +99,7 @@ impl Sender {
             }
             (Demands::KeysAndTls, None) => NO_KEY,
             (_, Some((id, secret))) => {
+                database.knows_revocations()?;
                 match access
                     .keyring
                     .as_ref()

@@ -2,8 +2,8 @@
 
 use api::Error;
 use api::v1::{
-    AccessKeyUse, RouterStatus, ShardProblem, StatusRequest, StatusResponse, TableBackups,
-    TableHome, TransactionCounters, TriggerStatus, ZoneStatus, ZookeeperServer,
+    AccessKeyUse, Maintenance, RouterStatus, ShardProblem, StatusRequest, StatusResponse,
+    TableBackups, TableHome, TransactionCounters, TriggerStatus, ZoneStatus, ZookeeperServer,
 };
 use model::TableState;
 
@@ -36,10 +36,12 @@ pub(crate) async fn status(
     status.notices.extend(undecidable.iter().map(|id| {
         format!("transaction {id} locks its items until you decide it: see `minidynamo transaction {id}`")
     }));
-    let places = places(&status);
+    let places = places(database, &status);
     let routers = status.routers.into_iter().map(|(id, router)| RouterStatus {
         id: id.to_string(),
         address: router.address,
+        release: router.release,
+        keys_checksum: router.security.keys,
         dynamodb_address: router.dynamodb.unwrap_or_default(),
         controller: status.controller == Some(id),
         backup_store_trouble: router.backup_store_trouble.unwrap_or_default(),
@@ -114,8 +116,8 @@ pub(crate) async fn status(
     })
 }
 
-/// The fields about zones, homes and ZooKeeper's leader.
-fn places(status: &Status) -> StatusResponse {
+/// The fields about zones, homes, maintenance, revocations and ZooKeeper's servers.
+fn places(database: &Database, status: &Status) -> StatusResponse {
     let zones = zones::zones(&status.nodes).into_iter();
     let zones = zones.map(|(name, it)| ZoneStatus {
         name: name.to_owned(),
@@ -131,10 +133,22 @@ fn places(status: &Status) -> StatusResponse {
         led_at_home: it.led_at_home,
         without_voter: it.without_voter,
     });
+    let keyring = database.options.access.keyring.as_ref();
     let (leader, zone) = zookeeper::leader(&status.zookeeper, &status.routers).unwrap_or_default();
     StatusResponse {
         zones: zones.collect(),
         homes: homes.collect(),
+        revoked_keys: keyring.map_or(0, |it| it.revoked().len() as u32),
+        maintenance: status.maintenance.clone().map(|it| Maintenance {
+            owner: it.owner,
+            addresses: it.addresses.into_iter().collect(),
+            until_millis: it.until_millis,
+        }),
+        zookeeper_certificate_expiry_millis: database
+            .options
+            .coordination
+            .certificate_expiry()
+            .map_or(0, |it| it.0.saturating_mul(1000)),
         zookeeper_leader: leader,
         zookeeper_leader_zone: zone.unwrap_or_default(),
         ..StatusResponse::default()

@@ -24,6 +24,7 @@ use tracing::{debug, info};
 
 use self::planner::Planner;
 use super::pace::Pace;
+use crate::core::cluster::maintenance;
 use crate::core::data_nodes::describe::Looks;
 use crate::core::database::Database;
 use crate::core::directory::TableEntry;
@@ -79,6 +80,8 @@ pub(super) async fn run(database: &Database, session: &Session) {
                 record(session, entry, table).await;
             }
         }
+        maintenance::clear_if_over(database.own_admin(), &*session.store, &snapshot, &answers)
+            .await;
         pace.rest(plan.is_busy);
     }
 }

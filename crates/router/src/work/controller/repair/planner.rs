@@ -4,7 +4,7 @@
 //! A node is *lost* once it was away for [`Timing::replace_after`], a new node has its address, or
 //! it is forgotten. Nodes that an operator drains are treated in the same way. If many nodes are
 //! away at the same time, a network or a power supply has probably failed. Then they don't count as
-//! lost.
+//! lost. Neither does a node that an operator holds for maintenance, and nothing is balanced meanwhile.
 //!
 //! | the group | ZooKeeper's record of the shard | next step |
 //! |---|---|---|
@@ -136,7 +136,8 @@ impl Planner {
             };
             steps.extend(step.map(|step| (id, step)));
         }
-        if is_healthy && now >= self.balance_at {
+        let is_held = !cluster.snapshot.maintenance.addresses.is_empty();
+        if is_healthy && !is_held && now >= self.balance_at {
             steps.extend(balance::replicas(cluster, &mut self.nodes));
             if steps.is_empty() && !is_moving {
                 steps = balance::leaders(cluster);
@@ -176,7 +177,8 @@ impl Planner {
         for (node, since) in &self.away {
             // The process at this address has an empty directory, so it is a new node.
             let has_new_disk = live.iter().any(|other| address(other) == address(node));
-            if has_new_disk || self.now >= *since + self.timing.replace_after {
+            let is_held = snapshot.maintenance.nodes.contains_key(node);
+            if has_new_disk || !is_held && self.now >= *since + self.timing.replace_after {
                 self.lost.insert(*node);
             }
         }

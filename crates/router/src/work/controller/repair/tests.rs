@@ -649,3 +649,21 @@ fn a_node_has_time_to_build_its_children_and_is_former_while_it_has_their_parent
     world.run(1);
     assert_eq!(world.table.former, [].into());
 }
+
+#[test]
+fn a_hold_stops_balancing_and_keeps_the_replicas_of_its_node() {
+    let mut world = World::new("abcd", &[FIRST; 4]);
+    world
+        .snapshot
+        .maintenance
+        .addresses
+        .insert("host:1".to_owned());
+    world.snapshot.maintenance.nodes.insert(NodeId(1), 0);
+    world.run(200);
+    world.kill(1);
+    world.run(700);
+    assert_eq!(world.changes, []);
+    std::mem::take(&mut world.snapshot.maintenance);
+    world.run(30);
+    assert_eq!(world.held(), [0, 4, 4, 4]);
+}

@@ -1,0 +1,270 @@
+//! Decides whether the cluster keeps serving without some machines. What is unknown counts against
+//! them. This module does no I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::internal::{Configuration, Member, ReplicaState, ReplicaStatus};
+use api::symptoms;
+use coordination::Server;
+use model::address::host_of;
+use model::{NodeId, Shard, ShardId};
+
+use super::shards::serving;
+use crate::core::placement::Cluster;
+
+/// What an operator wants to stop.
+#[derive(Default)]
+pub(super) struct Machines {
+    pub(super) nodes: BTreeSet<NodeId>,
+    /// Of these nodes, and of the ZooKeeper servers that stop with them.
+    pub(super) addresses: BTreeSet<String>,
+}
+
+impl Machines {
+    /// Each name is a node's id or address, or a host. The error says which one is unknown.
+    pub(super) fn named(
+        names: &[String],
+        cluster: &Cluster<'_>,
+        servers: &[Server],
+    ) -> Result<Self, String> {
+        let (mut found, mut hosts) = (Self::default(), BTreeSet::new());
+        let members = || cluster.snapshot.members.values();
+        for name in names {
+            let mut is_known = servers.iter().any(|it| host_of(&it.address) == name);
+            hosts.insert(name.as_str());
+            for member in members() {
+                let host = host_of(&member.address);
+                if [host, &member.address, &member.id.to_string()].contains(&name.as_str()) {
+                    is_known = true;
+                    found.nodes.insert(member.id);
+                    found.addresses.insert(member.address.clone());
+                    hosts.insert(host);
+                }
+            }
+            if !is_known {
+                return Err(format!(
+                    "there is no data node or machine {name:?}: see list-nodes"
+                ));
+            }
+        }
+        // A machine on which another node stays does not stop.
+        for other in
+            members().filter(|it| !found.nodes.contains(&it.id) && !is_down(cluster, it.id))
+        {
+            hosts.remove(host_of(&other.address));
+        }
+        let stopping = servers
+            .iter()
+            .filter(|it| hosts.contains(host_of(&it.address)));
+        found
+            .addresses
+            .extend(stopping.map(|it| it.address.clone()));
+        Ok(found)
+    }
+
+    /// Why they must not stop now. Empty if they may.
+    pub(super) fn obstacles(&self, cluster: &Cluster<'_>, servers: &[Server]) -> Vec<String> {
+        let running: BTreeSet<_> = self
+            .nodes
+            .iter()
+            .copied()
+            .filter(|it| !is_down(cluster, *it))
+            .collect();
+        let mut reasons: Vec<_> = running
+            .iter()
+            .filter_map(|it| start_obstacle(cluster, *it))
+            .collect();
+        reasons.extend(self.zookeeper_obstacle(cluster, servers));
+        let mut shards = BTreeMap::new();
+        for table in cluster.tables() {
+            for shard in table
+                .shard_ids()
+                .flat_map(|(id, row)| serving(cluster, id, row))
+            {
+                let id = ShardId::new(table.id.0, shard.number);
+                if let Some(why) = shard_obstacle(cluster, id, &shard, &running) {
+                    shards.entry(why).or_insert((&table.name, id.number, 0)).2 += 1;
+                }
+            }
+        }
+        reasons.extend(shards.into_iter().map(|(why, (table, number, count))| {
+            let more = if count > 1 {
+                format!(" and {} more", count - 1)
+            } else {
+                String::new()
+            };
+            format!("shard {number} of table {table}{more} would have no majority: {why}")
+        }));
+        reasons
+    }
+
+    fn zookeeper_obstacle(&self, cluster: &Cluster<'_>, servers: &[Server]) -> Option<String> {
+        let staying = || {
+            servers
+                .iter()
+                .filter(|it| !self.addresses.contains(&it.address))
+        };
+        let down: Vec<_> = staying()
+            .filter_map(super::status::zookeeper_trouble)
+            .collect();
+        let (left, all) = (staying().count() - down.len(), servers.len());
+        // One that shares its host with no node may be on these machines, under another name.
+        let is_matched = |server: &Server| {
+            cluster
+                .snapshot
+                .members
+                .values()
+                .any(|it| host_of(&it.address) == host_of(&server.address))
+        };
+        let unmatched = staying()
+            .filter(|it| it.trouble.is_none() && !is_matched(it))
+            .count();
+        let hosts = self
+            .addresses
+            .iter()
+            .map(|it| host_of(it))
+            .collect::<BTreeSet<_>>()
+            .len();
+        let verdict = if all > 0 && 2 * left <= all {
+            format!("ZooKeeper would keep only {left} of {all} servers")
+        } else if hosts > 1 && unmatched > 0 && 2 * (left - unmatched.min(hosts)) <= all {
+            "the machines of ZooKeeper's servers are not known: stop fewer at a time".to_owned()
+        } else if !down.is_empty() && unmatched > 0 {
+            "all ZooKeeper servers must be up, because their machines are not known".to_owned()
+        } else {
+            return None;
+        };
+        Some([vec![verdict], down].concat().join(". "))
+    }
+}
+
+fn is_down(cluster: &Cluster<'_>, node: NodeId) -> bool {
+    cluster.answer(node).is_none() && !cluster.snapshot.live.contains(&node)
+}
+
+fn name_of(cluster: &Cluster<'_>, node: NodeId) -> String {
+    cluster
+        .snapshot
+        .members
+        .get(&node)
+        .map_or_else(|| node.to_string(), |it| it.address.clone())
+}
+
+fn start_obstacle(cluster: &Cluster<'_>, node: NodeId) -> Option<String> {
+    let name = name_of(cluster, node);
+    let Some(answer) = cluster.answer(node) else {
+        return Some(format!("{name} is still in ZooKeeper, but does not answer"));
+    };
+    let why = symptoms::start_obstacle(answer.file_checks.as_ref(), &answer.security_warnings)?;
+    Some(format!("{name} would not start again: {why}"))
+}
+
+/// Whether a replica has a leader and its recent writes.
+pub(super) fn is_current(replica: &ReplicaStatus) -> bool {
+    matches!(
+        replica.state(),
+        ReplicaState::Leader | ReplicaState::Follower
+    ) && replica.leader != 0
+        && !replica.behind
+        && !replica.no_quorum
+}
+
+/// Why a shard can't rely on a voter.
+fn weakness(
+    cluster: &Cluster<'_>,
+    id: ShardId,
+    group: &Configuration,
+    voter: &Member,
+) -> Option<&'static str> {
+    let node = NodeId(voter.node);
+    let Some(answer) = cluster.answer(node) else {
+        return (!mutant!(StopCountsSilentVoter)).then_some("does not answer");
+    };
+    // Of two members on one node, only the new one runs.
+    let newest = group
+        .learner
+        .iter()
+        .chain(&group.voters)
+        .find(|it| it.node == voter.node);
+    let Some(replica) = cluster
+        .replica(id, node)
+        .filter(|_| newest.is_none_or(|it| it == voter))
+    else {
+        return Some("lacks its replica");
+    };
+    if cluster.is_unsound(id, node) || !cluster.works(id, node) || !replica.detail.is_empty() {
+        Some("has a damaged replica")
+    } else if symptoms::lacks_room(&answer.trouble) {
+        Some("has too little free disk space")
+    } else if !is_current(replica) {
+        Some("has not caught up")
+    } else if cluster.is_splitting(id) && replica.copy.is_none() {
+        Some("lacks its copy for a split")
+    } else {
+        None
+    }
+}
+
+fn shard_obstacle(
+    cluster: &Cluster<'_>,
+    id: ShardId,
+    shard: &Shard,
+    stopping: &BTreeSet<NodeId>,
+) -> Option<String> {
+    let is_listed = shard.holders().iter().any(|it| stopping.contains(it));
+    let Some((_, group)) = cluster.group(id).filter(|it| it.1.version >= shard.version) else {
+        return is_listed.then(|| "no leader answers".to_owned());
+    };
+    let stops = |it: &Member| stopping.contains(&NodeId(it.node));
+    let voters = || group.voters.iter().chain(&group.outgoing);
+    if !is_listed && !voters().chain(&group.learner).any(stops) {
+        return None;
+    }
+    let (mut sound, mut reasons) = (Vec::new(), BTreeSet::new());
+    for voter in voters().filter(|it| !stops(it)) {
+        match weakness(cluster, id, group, voter) {
+            None => sound.push(voter),
+            Some(why) => {
+                reasons.insert(format!("{} {why}", name_of(cluster, NodeId(voter.node))));
+            }
+        }
+    }
+    // A new replica can take the place of a sound voter at any moment.
+    let arrives = group
+        .learner
+        .iter()
+        .any(|it| stops(it) && voters().all(|voter| voter.node != it.node));
+    let has_majority = |counts: &dyn Fn(&Member) -> bool| {
+        [&group.voters, &group.outgoing].iter().all(|half| {
+            let count = half
+                .iter()
+                .filter(|it| sound.contains(it) && counts(it))
+                .count();
+            half.is_empty() || count > half.len() / 2 + usize::from(arrives)
+        })
+    };
+    if sound
+        .iter()
+        .any(|leader| has_majority(&|it| are_linked(cluster, leader.node, it.node)))
+    {
+        None
+    } else if has_majority(&|_| true) {
+        Some("the other nodes can't reach each other".to_owned())
+    } else if reasons.is_empty() {
+        Some("too few replicas are on other nodes".to_owned())
+    } else {
+        Some(Vec::from_iter(reasons).join(", "))
+    }
+}
+
+fn are_linked(cluster: &Cluster<'_>, one: u64, other: u64) -> bool {
+    let misses = |from, to| {
+        cluster
+            .answer(NodeId(from))
+            .is_some_and(|it| it.unreachable.contains(&to))
+    };
+    one == other || !misses(one, other) && !misses(other, one) || mutant!(StopIgnoresLinks)
+}
+
+#[cfg(test)]
+mod tests;

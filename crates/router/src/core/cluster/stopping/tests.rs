@@ -1,0 +1,248 @@
+//! One shard on the nodes 1 to 3, of which 1 leads. Node 4 is empty.
+
+use std::sync::Arc;
+
+use api::internal::{Cut, DescribeResponse};
+use api::v1::{DamagedFile, FileChecks, WrongReplica};
+use coordination::records::{MaintenanceRecord, MemberRecord};
+use model::{Level, Table, TableId, TableState};
+
+use super::*;
+use crate::core::cluster::maintenance::is_active;
+use crate::core::data_nodes::describe::Answers;
+use crate::core::directory::{Snapshot, TableEntry};
+
+#[derive(Default)]
+struct World {
+    snapshot: Snapshot,
+    answers: Answers,
+    servers: Vec<Server>,
+}
+
+fn member(node: u64) -> Member {
+    Member {
+        replica: node,
+        node,
+    }
+}
+
+impl World {
+    fn new() -> Self {
+        let mut world = Self::default();
+        for id in (1..=4).map(NodeId) {
+            let record = MemberRecord {
+                id,
+                address: format!("m{}:7500", id.0),
+                zone: None,
+                epoch: None,
+                void_to: None,
+                draining: false,
+                level: Level::CURRENT,
+            };
+            world.snapshot.members.insert(id, record);
+            world.snapshot.live.insert(id);
+            world.answers.insert(id, Ok(DescribeResponse::default()));
+        }
+        for node in 1..=3 {
+            let state = ReplicaState::Follower.into();
+            world.node(node).replicas = vec![ReplicaStatus {
+                table: 7,
+                leader: 1,
+                state,
+                ..ReplicaStatus::default()
+            }];
+            world.servers.push(Server {
+                address: format!("m{node}:2281"),
+                trouble: None,
+                leads: false,
+                round_trip: None,
+            });
+        }
+        world.replica(1).set_state(ReplicaState::Leader);
+        world.group().voters = [1, 2, 3].map(member).into();
+        let mut value = Table::new(
+            TableId(7),
+            "people".parse().unwrap(),
+            vec![[1, 2, 3].map(NodeId).into()],
+        );
+        value.state = TableState::Available;
+        world
+            .snapshot
+            .set_table(value.id, Some(Arc::new(TableEntry { value, version: 0 })));
+        world
+    }
+
+    fn node(&mut self, node: u64) -> &mut DescribeResponse {
+        self.answers
+            .get_mut(&NodeId(node))
+            .unwrap()
+            .as_mut()
+            .unwrap()
+    }
+
+    fn replica(&mut self, node: u64) -> &mut ReplicaStatus {
+        &mut self.node(node).replicas[0]
+    }
+
+    fn group(&mut self) -> &mut Configuration {
+        self.replica(1).configuration.get_or_insert_default()
+    }
+
+    fn checks(&mut self, node: u64) -> &mut FileChecks {
+        self.node(node).file_checks.get_or_insert_default()
+    }
+
+    fn kill(&mut self, node: u64) {
+        self.answers.remove(&NodeId(node));
+        self.snapshot.live.remove(&NodeId(node));
+    }
+
+    /// Checks the answer for some names. `expected` is a part of the reasons, or empty for a yes.
+    #[track_caller]
+    fn says(&self, names: &str, expected: &str) {
+        let names: Vec<_> = names.split(' ').map(str::to_owned).collect();
+        let cluster = Cluster::new(&self.snapshot, &self.answers);
+        let machines = Machines::named(&names, &cluster, &self.servers);
+        let said = machines.map_or_else(
+            |it| it,
+            |it| it.obstacles(&cluster, &self.servers).join("; "),
+        );
+        assert!(
+            said.contains(expected) && said.is_empty() == expected.is_empty(),
+            "{names:?}, {expected}: {said}"
+        );
+    }
+}
+
+type Case = (fn(&mut World), &'static str);
+
+#[test]
+fn only_the_weak_voter_may_stop() {
+    let cases: [Case; 9] = [
+        (|it| it.kill(3), "m3:7500 does not answer"),
+        (|it| it.replica(3).behind = true, "not caught up"),
+        (|it| it.replica(3).leader = 0, "not caught up"),
+        (
+            |it| it.replica(3).detail = "it only votes".into(),
+            "damaged",
+        ),
+        (
+            |it| {
+                it.checks(3).wrong_replicas = vec![WrongReplica {
+                    table_id: 7,
+                    ..WrongReplica::default()
+                }];
+            },
+            "damaged",
+        ),
+        (
+            |it| it.node(3).trouble = "the disk is nearly full (".into(),
+            "disk space",
+        ),
+        (|it| it.node(3).unreachable = vec![2], "reach each other"),
+        (
+            |it| {
+                it.group().learner = Some(Member {
+                    replica: 9,
+                    node: 3,
+                });
+            },
+            "lacks its replica",
+        ),
+        (
+            |it| (1..=2).for_each(|node| it.replica(node).copy = Some(Cut::default())),
+            "split",
+        ),
+    ];
+    for (change, reason) in cases {
+        let mut world = World::new();
+        world.says("m1", "");
+        change(&mut world);
+        world.says("m1", reason);
+        world.says("m3:7500 0000000000000004", "");
+    }
+}
+
+#[test]
+fn what_is_unknown_or_would_not_start_gets_a_no() {
+    let cases: [Case; 4] = [
+        (
+            |it| drop(it.answers.remove(&NodeId(2))),
+            "still in ZooKeeper",
+        ),
+        (|it| it.kill(1), "no leader"),
+        (
+            |it| it.node(2).security_warnings = vec![api::STALE_KEYS.into()],
+            "would not start",
+        ),
+        (
+            |it| {
+                it.checks(2).findings = vec![DamagedFile {
+                    prevents_start: true,
+                    ..DamagedFile::default()
+                }];
+            },
+            "own records",
+        ),
+    ];
+    for (change, reason) in cases {
+        let mut world = World::new();
+        change(&mut world);
+        world.says("m2", reason);
+    }
+    World::new().says("m1 m", "no data node or machine");
+    World::new().says("m1 m2", "too few replicas");
+}
+
+#[test]
+fn a_changing_group_needs_its_old_and_its_new_majority() {
+    let mut world = World::new();
+    world.node(4).replicas = world.node(3).replicas.clone();
+    world.group().learner = Some(member(4));
+    world.says("m4", "");
+    world.says("m2 m4", "too few");
+    world.group().learner = None;
+    world.group().outgoing =
+        std::mem::replace(&mut world.group().voters, [1, 2, 4].map(member).into());
+    world.says("m3 m4", "");
+    world.says("m2 m4", "too few");
+    world.says("m2 m3", "too few");
+}
+
+#[test]
+fn zookeeper_keeps_its_majority() {
+    let mut world = World::new();
+    world.kill(2);
+    world.says("m2", "");
+    world.servers[2].trouble = Some("refused".into());
+    world.says(
+        "m2:7500",
+        "only 1 of 3 servers. ZooKeeper server m3:2281 is down",
+    );
+    world.says("m4", "");
+    world.servers[0].address = "[::1]:2281".into();
+    world.says("m4", "all ZooKeeper servers must be up");
+    world.says("::1", "only 1 of 3");
+    world.servers[2].trouble = None;
+    world.says("m2 m4", "fewer at a time");
+}
+
+#[test]
+fn a_hold_lasts_until_it_expires_or_a_new_incarnation_has_caught_up() {
+    let hold = MaintenanceRecord {
+        nodes: [(NodeId(3), 0)].into(),
+        until_millis: 10,
+        ..MaintenanceRecord::default()
+    };
+    let holds = |it: &World, now| is_active(&hold, &Cluster::new(&it.snapshot, &it.answers), now);
+    let mut world = World::new();
+    assert!(holds(&world, 9) && !holds(&world, 10));
+    world.node(3).incarnation = 1;
+    assert!(!holds(&world, 9));
+    world.replica(3).behind = true;
+    assert!(holds(&world, 9));
+    world.kill(3);
+    assert!(holds(&world, 9));
+    world.snapshot.members.remove(&NodeId(3));
+    assert!(!holds(&world, 9));
+}

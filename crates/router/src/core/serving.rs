@@ -1,0 +1,58 @@
+//! Finds out whether this router is cut off, so that a balancer can give its clients to others.
+//!
+//! Only lost connections count. A lost ZooKeeper, overload and full disks hit all routers at once, and
+//! taking them all away would help no client.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use model::NodeId;
+use tokio::time::{Instant, sleep};
+
+use crate::core::database::Database;
+use crate::core::directory::Snapshot;
+
+const CHECK_EVERY: Duration = Duration::from_millis(500);
+const CUT_OFF_AFTER: Duration = Duration::from_secs(3);
+
+pub(crate) const CUT_OFF: &str = "this router reaches no majority for most shards";
+
+/// Runs until it is dropped.
+pub(crate) async fn run(database: Arc<Database>) {
+    let mut answered = Instant::now();
+    loop {
+        sleep(CHECK_EVERY).await;
+        let snapshot = database.directory.snapshot();
+        let is_lost = |patience| {
+            let members = snapshot.members.keys().copied();
+            let missing = members.filter(|it| database.data_nodes.pool.is_suspect(*it, patience));
+            lacks_most_shards(&snapshot, &missing.collect())
+        };
+        // A silent connection takes seconds to fail, so the time counts from the last answer.
+        if !is_lost(database.options.timing.connections.patience) {
+            answered = Instant::now();
+        }
+        let is_cut_off = answered.elapsed() >= CUT_OFF_AFTER && is_lost(Duration::MAX);
+        match (
+            database.is_cut_off.swap(is_cut_off, Ordering::Relaxed),
+            is_cut_off,
+        ) {
+            (false, true) => tracing::warn!("{CUT_OFF}: /health/serving fails"),
+            (true, false) => tracing::info!("/health/serving passes again"),
+            _ => {}
+        }
+    }
+}
+
+fn lacks_most_shards(snapshot: &Snapshot, missing: &BTreeSet<NodeId>) -> bool {
+    if missing.is_empty() {
+        return false;
+    }
+    let shards = || snapshot.tables().flat_map(|it| &it.value.shards);
+    let is_reached =
+        |node: &&NodeId| snapshot.members.contains_key(node) && !missing.contains(node);
+    let lost = shards().filter(|it| it.nodes.iter().filter(is_reached).count() < it.majority());
+    2 * lost.count() > shards().count()
+}
