@@ -24,6 +24,8 @@ SOUND = {
     "nodes": dict.fromkeys(MEMBERS.values(), True),
     "zookeeper": "10.0.0.1:2281,10.0.0.2:2281,10.0.0.3:2281/minidynamo",
     "zookeeper_mode": "follower",
+    "zookeeper_runs": True,
+    "zookeeper_enabled": True,
     "zookeeper_has_data": True,
     "members": MEMBERS,
 }
@@ -91,7 +93,19 @@ def test_sick_machines_come_first_and_the_leader_last():
 
 def test_only_routers_that_know_the_new_member_are_asked():
     routers = cluster(server(1, None, state="dead"), server(5, EMPTY, zookeeper_id=1)).routers()
-    assert (routers["10.0.0.2"], routers["10.0.0.3"]) == (["10.0.0.5"], ["10.0.0.2", "10.0.0.5"])
+    assert routers["10.0.0.2"] == routers["10.0.0.3"] == ["10.0.0.5"]
+
+
+def test_a_running_server_that_becomes_a_member_restarts_first():
+    plan = cluster(server(1), server(4, zookeeper_id=1)).plan()
+    assert plan["order"][:1] == plan["successors"] == plan["routers"]["10.0.0.2"] == ["10.0.0.4"]
+
+
+def test_a_way_back_that_no_server_can_check_needs_a_flag():
+    down = cluster(*(member(number, OLD | {"nodes": {}}) for number in (1, 2, 3)))
+    with pytest.raises(Refusal, match="unchecked_way_back"):
+        down.upgrade("0.4.0", finish=False)
+    assert not down.upgrade("0.4.0", finish=False, unchecked=True)["going_back"]
 
 
 def test_only_the_operator_closes_the_way_back():

@@ -59,18 +59,19 @@
         name: check_way_back
       when: inventory_hostname in md_plan.going_back
 
+    - name: Start new and stopped servers
+      ansible.builtin.import_tasks: tasks/start.yml
+      when: inventory_hostname not in md_plan.drained + md_plan.successors
+
     - name: Stop a ZooKeeper member that moves to another machine
       minidynamo.cluster.step:
         machine: "{{ md_machine }}"
         name: retire_zookeeper
-      when: minidynamo_zookeeper_id is undefined and (md_probe.zookeeper_runs or md_probe.zookeeper_enabled)
+      when: inventory_hostname in md_plan.retiring
 
-- name: Start new and stopped servers
-  hosts: md_staying
-  <<: *play
-  tasks:
-    - name: Start
-      ansible.builtin.import_tasks: tasks/start.yml
+    - name: Start its successor
+      ansible.builtin.include_tasks: tasks/start.yml
+      when: inventory_hostname in md_plan.successors
 
     - name: Forget dead machines, and wait for new replicas
       minidynamo.cluster.step:
@@ -99,6 +100,7 @@
       minidynamo.cluster.step:
         machine: "{{ md_machine }}"
         name: update
+        unless_leader: "{{ md_plan.retiring | length > 0 }}"
         allow_downtime: "{{ allow_downtime | default(false) | bool }}"
       when: md_stage.pending | length > 0 or not md_probe.healthy
 
@@ -106,6 +108,13 @@
   hosts: md_answering
   <<: *play
   tasks:
+    - name: Update ZooKeeper's leader, if a moved member may have changed it
+      minidynamo.cluster.step:
+        machine: "{{ md_machine }}"
+        name: update
+      when: md_plan.retiring | length > 0 and minidynamo_zookeeper_id is defined
+      throttle: 1
+
     - name: Move the replicas off drained machines
       minidynamo.cluster.step:
         machine: "{{ md_machine }}"

@@ -18,6 +18,7 @@
     apply: "{{ md_apply }}"
     renew: "{{ renew | default(false) | bool }}"
     finish_upgrade: "{{ finish_upgrade | default(false) | bool }}"
+    unchecked_way_back: "{{ unchecked_way_back | default(false) | bool }}"
     overwrite_keys: "{{ overwrite_keys | default(false) | bool }}"
   run_once: true
   register: md_plan

@@ -46,6 +46,21 @@ def describe_package(path: Path) -> Json:
     return {"path": str(path), "digest": digest(content), "version": version, "is_current": is_current}
 
 
+def check_authority(folder: Folder, host: Host) -> None:
+    """Running processes must trust the new files. A renewed CA keeps its key, and a new one first joins the old."""
+
+    def keys(pem: str) -> list[object]:
+        blocks = re.findall(r"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----", pem)
+        try:
+            return [x509.load_pem_x509_certificate(it.encode()).public_key().public_numbers() for it in blocks]
+        except ValueError:
+            raise Refusal(f"ca.pem is damaged in {folder.cluster} or on {host.name}: restore it") from None
+
+    own, found = keys(read(folder.cluster / "ca.pem")), keys(str(host.found["ca"]))
+    if own and found and not any(key in found for key in own):
+        raise Refusal(f"{host.name} has another CA than {folder.cluster}: one of them belongs to another cluster")
+
+
 def hosts_to_certify(folder: Folder, cluster: Cluster, renew: bool) -> set[str]:
     """Is empty if the certificate can stay. A new one keeps the old names, because clients may still use them."""
     wanted = {host.address for host in cluster.staying}
@@ -80,8 +95,9 @@ def prepare(cluster: Cluster, home: Path, flags: dict[str, bool], check_mode: bo
         return home / Path(values.pop()).expanduser()
 
     package, folder = describe_package(path_of("package", "minidynamo.deb")), Folder(path_of("certs", "certs"))
-    upgrade = cluster.upgrade(package["version"], flags["finish_upgrade"])
+    upgrade = cluster.upgrade(package["version"], flags["finish_upgrade"], flags["unchecked_way_back"])
     for host in cluster.answering:
+        check_authority(folder, host)
         folder.check(host, flags["overwrite_keys"])
     hosts = hosts_to_certify(folder, cluster, flags["renew"])
     targets = home / "prometheus-targets.json", prometheus_targets(cluster, home)

@@ -50,6 +50,7 @@ def probe(machine: Machine, given: Json) -> Json:
         "zookeeper_id": int(read(ZOOKEEPER_DATA / "myid").strip() or 0),
         "zookeeper_has_data": system.zookeeper_has_data(),
         "members": dict(re.findall(r"(?m)^server\.(\d+)=([^:]+):", read(system.ZOO_CFG))),
+        "ca": read(ETC / "ca.pem"),
         "files": {name: digest(content) for name, content in files.items()},
         "removed_keys": sorted(set(read(system.SEEN_KEYS).split()) - key_digests(read(ETC / "keys.toml")))
         if "keys.toml" in files

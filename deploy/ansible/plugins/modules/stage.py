@@ -1,8 +1,10 @@
 """Puts the new package and files aside, checks them, and reports what will change. It touches no service."""
 
 import base64
+import difflib
 import json
 import os
+import re
 import shutil
 
 from ..module_utils import system
@@ -49,6 +51,11 @@ def check(machine: Machine, settings: str, keys: dict[str, bytes]) -> None:
     system.check_settings(NEW_BINARY, machine.role, trial, STAGED / VARIABLES.name, STAGED / "keys")
 
 
+def lines_without_secrets(text: str) -> list[str]:
+    """A function's URL may have a token."""
+    return re.sub(r"""(?i)(https?://)[^"\s]+""", r"\1...", text).splitlines()
+
+
 def stage(machine: Machine, given: Json) -> Json:
     files = {SETTINGS: given["settings"], UNIT: given["unit"], VARIABLES: given["variables"]}
     if machine.zookeeper_id:
@@ -76,14 +83,15 @@ def stage(machine: Machine, given: Json) -> Json:
         pending += [f"{it.name}.service" for it in services if it.is_outdated() or not it.is_enabled()]
         if read(system.UNPACKED_DIGEST) != given["package"] or not system.has_staged_package():
             pending.append("the package")
-    diff = [{"prepared": f"{machine.address} gets: {', '.join(pending)}"}]
+    diff = [f"{machine.address} gets: {', '.join(pending)}"]
     for path in changed_files:
         if path != VARIABLES:
-            diff.append({"before_header": str(path), "before": read(path), "after": files[path]})
-    return {"changed": bool(pending), "pending": pending, "diff": diff}
+            old, new = lines_without_secrets(read(path)), lines_without_secrets(files[path])
+            diff += difflib.unified_diff(old, new, str(path), str(path), lineterm="")
+    return {"changed": bool(pending), "pending": pending, "diff": {"prepared": "\n".join(diff)}}
 
 
 if __name__ == "__main__":
-    texts: Json = {name: {"required": True} for name in ("package", "settings", "unit", "zoo_cfg")}
-    secrets = {"variables": {"no_log": True}, "key_files": {"type": "dict", "no_log": True}}
-    serve(stage, texts | secrets | {"drained": {"type": "bool"}})
+    texts: Json = {name: {"required": True} for name in ("package", "unit", "zoo_cfg")}
+    secrets: Json = {name: {"no_log": True} for name in ("settings", "variables")}
+    serve(stage, texts | secrets | {"key_files": {"type": "dict", "no_log": True}, "drained": {"type": "bool"}})

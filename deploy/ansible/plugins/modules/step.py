@@ -15,7 +15,7 @@ from ..module_utils.machine import Machine, serve
 from ..module_utils.system import ETC, SERVER, SETTINGS, STAGED, UNIT, VARIABLES, ZOO_CFG, ZOOKEEPER, Service
 
 # The variable for the way back comes first. The unit comes last, because it marks an adopted machine.
-SERVER_FILES = {VARIABLES: 0o600, SETTINGS: 0o644, UNIT: 0o644}
+SERVER_FILES = {VARIABLES: 0o600, SETTINGS: 0o640, UNIT: 0o644}
 JAVA = {"default-jre-headless": "/usr/bin/java", "libzookeeper-java": "/usr/share/java/zookeeper.jar"}
 MAX_FAILED_STARTS = 3
 # Routers read their keys every 10 s, and then tell each other.
@@ -88,7 +88,7 @@ def restart_server(machine: Machine, with_staged: bool) -> None:
     SERVER.do("stop")
     if with_staged:
         for path, mode in SERVER_FILES.items():
-            write(path, staged(path), mode)
+            write(path, staged(path), mode, "minidynamo")
         if not system.has_staged_package():
             system.install(system.PACKAGE, update=False)
         prepare_directories(machine)
@@ -138,6 +138,8 @@ def restart_with_hold(machine: Machine, given: Json, *, zookeeper: bool, server:
 
 
 def update(machine: Machine, given: Json) -> bool:
+    if given["unless_leader"] and system.zookeeper_mode() == "leader":
+        return False
     disabled = [it for it in ([SERVER, ZOOKEEPER] if machine.zookeeper_id else [SERVER]) if not it.is_enabled()]
     for service in disabled:
         service.do("enable")
@@ -243,6 +245,7 @@ STEPS = {
 ARGUMENTS = {
     "name": {"choices": list(STEPS), "required": True},
     "staged": {"type": "bool", "default": False},
+    "unless_leader": {"type": "bool", "default": False},
     "allow_downtime": {"type": "bool", "default": False},
     "addresses": {"type": "list", "elements": "str"},
 }

@@ -187,7 +187,23 @@ class Cluster:
 
     def order(self) -> list[Host]:
         """A sick machine costs no majority when it stops. With the leader last, ZooKeeper holds only one election."""
-        return sorted(self.answering, key=lambda it: (it.found["healthy"], it.found["zookeeper_mode"] == "leader"))
+
+        def rank(host: Host) -> tuple[bool, bool, bool]:
+            # The others can stop only when a router knows the new member.
+            is_new_member = bool(host.zookeeper_id) and f",{host.address}:" not in f",{host.found['zookeeper']}"
+            return host.found["healthy"], not is_new_member, host.found["zookeeper_mode"] == "leader"
+
+        return sorted(self.answering, key=rank)
+
+    def moves(self) -> Json:
+        """Two members with one id must never run together, so a successor starts after the old one has stopped."""
+        others = [it for it in self.answering if not it.zookeeper_id]
+        retiring = [it for it in others if it.found["zookeeper_runs"] or it.found["zookeeper_enabled"]]
+        ids = {host.found["zookeeper_id"] for host in retiring}
+        return {
+            "retiring": [host.name for host in retiring],
+            "successors": [host.name for host in self.members if host.zookeeper_id in ids],
+        }
 
     def routers(self) -> dict[str, list[str]]:
         """The routers that each machine asks. One with an old list of members would miss ZooKeeper's new one."""
@@ -195,10 +211,10 @@ class Cluster:
         informed = [it for it in staying if it.found["zookeeper"] == self.zookeeper or not it.found["server_runs"]]
         routers = {host.name: [it.address for it in staying] for host in self.answering}
         for turn, host in enumerate(staying):
-            routers[host.name] = sorted({it.address for it in informed + staying[:turn] or staying})
+            routers[host.name] = [it.address for it in informed or (staying[:1] if turn else staying)]
         return routers
 
-    def upgrade(self, version: str, finish: bool) -> Json:
+    def upgrade(self, version: str, finish: bool, unchecked: bool = False) -> Json:
         """Says which machines keep a way back, and which take it. Their directories' formats decide that."""
         if release_of(version) not in (LAST_RELEASE, RELEASE):
             raise Refusal(f"this collection can't install {version}: use the collection of that release")
@@ -211,14 +227,22 @@ class Cluster:
             raise Refusal(f"finish_upgrade needs a newer package than {version}: name that")
         # A new machine must not close the way back.
         compatible = [] if finish else self.staying if old and not final else [it for it in old if it in self.staying]
-        upgraded = [it for it in self.answering if release_of(it.found["version"]) == RELEASE and it.found["nodes"]]
+        upgraded = [it for it in self.answering if release_of(it.found["version"]) == RELEASE]
+        witnesses = []
+        if is_back and upgraded and not unchecked:
+            witnesses = [it for it in upgraded + self.answering if it.found["nodes"]][:1]
+            if not witnesses:
+                raise Refusal(
+                    "no server can check for revoked keys and wrong content before the way back: "
+                    "start one, or run with `-e unchecked_way_back=true`"
+                )
         return {
             "compatible_with": {host.name: "{}.{}.0".format(*LAST_RELEASE) for host in compatible},
-            "going_back": [host.name for host in upgraded if is_back],
+            "going_back": [host.name for host in witnesses],
         }
 
     def plan(self) -> Json:
-        return {
+        return self.moves() | {
             "order": [host.name for host in self.order()],
             "routers": self.routers(),
             "silent_servers": [host.name for host in self.silent],

@@ -37,8 +37,6 @@ class Folder:
         if "keys.toml" in files and not (self.cluster / "keys.toml").exists():
             raise Refusal(f"{host.name} has keys, but {self.cluster} has none: put the cluster's folder there")
         unknown = sorted(name for name in self.wanted() if name in files and (name, files[name]) not in history)
-        if "ca.pem" in unknown:
-            raise Refusal(f"{host.name} has another CA than {self.cluster}: one of them belongs to another cluster")
         if overwrite:
             return
         advice = "use the newest folder, or run with `-e overwrite_keys=true` if this one is right"

@@ -63,21 +63,23 @@ def grow(lab):
 
 
 def shrink(lab):
-    lab.hosts[FOURTH], lab.hosts[SERVERS[1]] = lab.hosts[SERVERS[1]], {"minidynamo_state": "drained"}
-    play_under_load(lab, "a drain, with a move of its ZooKeeper member")
+    [leader] = [server.address for server in lab.servers if zookeeper_mode(server) == "leader"]
+    lab.hosts[FOURTH], lab.hosts[leader] = lab.hosts[leader], {"minidynamo_state": "drained"}
+    play_under_load(lab, "a drain, with a move of ZooKeeper's leader")
     check_members(lab)
     lab.check_second_run()
-    lab.machines[SERVERS[1]].run("! pgrep -x 'minidynamo|java' && ls /var/lib/minidynamo/identity.json")
-    lab.machines.pop(SERVERS[1]).kill()
-    del lab.hosts[SERVERS[1]]
+    lab.machines[leader].run("! pgrep -x 'minidynamo|java' && ls /var/lib/minidynamo/identity.json")
+    lab.machines.pop(leader).kill()
+    del lab.hosts[leader]
 
 
 def reinstall(lab):
-    lab.machines.pop(SERVERS[2]).kill()
-    lab.boot(SERVERS[2])
+    address = lab.servers[0].address
+    lab.machines.pop(address).kill()
+    lab.boot(address)
     until(lambda: "UNDER-REPLICATED" in lab.db("status || true", FOURTH))
     play_under_load(lab, "an empty machine at the old address")
-    lab.db(f"forget-node {SERVERS[2]}:7500")
+    lab.db(f"forget-node {address}:7500")
     check_members(lab)
 
 

@@ -1,18 +1,22 @@
 """Bad input, killed and concurrent runs, and failing machines must cost no majority. See lab.py."""
 
 import contextlib
+import json
 import os
 import signal
 import sys
 from unittest.mock import patch
 
-from lab import SERVERS, Lab, Load, client, key_in, main, playbook, refusal, say, until
+from lab import HOME, SERVERS, STORE_SECRET, Lab, Load, client, key_in, main, playbook, refusal, say, until
 
 
 def refuse_bad_input(lab):
     for settings, cause in ({"cache_memroy": "1GiB"}, "cache_memroy"), ({"data_mount": "/var/lib"}, "is not mounted"):
         with patch.dict(lab.settings, server=settings):
             lab.refuses(cause)
+    lab.type("minidynamo certs create other --hosts localhost; cp certs/applied other")
+    with patch.dict(lab.variables, minidynamo_certs="other"):
+        lab.refuses("has another CA")
     lab.refuses("leave out --limit", f"apply --limit {SERVERS[0]}")
     lab.boot("10.0.0.7", "10.0.0.8")
     with patch.dict(lab.hosts, {f"10.0.0.{it}": {"minidynamo_zookeeper_id": it} for it in (7, 8)}):
@@ -27,18 +31,21 @@ def refuse_bad_input(lab):
 
 def preview(lab):
     before = lab.processes()
-    with patch.dict(lab.settings, server={"replace_after": "9m"}):
-        assert '+replace_after = "9m"' in lab.play("apply --check --diff")
+    functions = {"ship": {"url": f"https://localhost/?token={STORE_SECRET}"}}
+    with patch.dict(lab.settings, server={"replace_after": "9m"}, functions=functions):
+        assert '+replace_after = "9m"' in lab.play("apply --check --diff -vvv")
     assert lab.processes() == before
 
 
 def revoke_while_a_machine_is_down(lab):
-    lab.db("key create leaked --rights read >leaked.env")
+    statement = {"Effect": "Allow", "Action": "dynamodb:*", "Resource": "*"}
+    (HOME / "all.json").write_text(json.dumps({"Version": "2012-10-17", "Statement": [statement]}))
+    lab.db("key create leaked --policy all.json >leaked.env")
     lab.play()
     thieves = [client(key_in("leaked.env"), address) for address in SERVERS]
     assert not any(refusal(thief.list_tables) for thief in thieves)
     lab.type("cp -r certs old-certs")
-    lab.db("key revoke leaked")
+    lab.db("key revoke leaked; rm certs/cluster/all.json")
     lab.servers[0].kill()
     with patch.dict(lab.settings, server={"replace_after": "9m"}):
         lab.refuses(f"{SERVERS[0]} did not answer")
@@ -49,6 +56,7 @@ def revoke_while_a_machine_is_down(lab):
         lab.refuses("use the newest folder")
     lab.play()
     assert refusal(client(key_in("leaked.env"), SERVERS[0]).list_tables)
+    lab.servers[0].run("test ! -e /etc/minidynamo/all.json")
 
 
 def kill_run(lab, shell, with_modules):

@@ -66,7 +66,7 @@ def try_client_ports(server):
     assert done.returncode != 0 and "key" in done.stdout, done
     readable = server.run(f"{nobody} find /etc/minidynamo -type f -readable -printf '%f\\n'")
     assert server.attempt(f"{nobody} ls /var/lib/minidynamo-ansible").returncode != 0
-    assert sorted(readable.split()) == ["ca.pem", "minidynamo.toml", "zoo.cfg"], readable
+    assert sorted(readable.split()) == ["ca.pem", "zoo.cfg"], readable
 
 
 def try_member_port(server, port, foreign):
