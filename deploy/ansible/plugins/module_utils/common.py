@@ -19,6 +19,12 @@ class Refusal(Exception):
     """Ends the run. The message says what happened, and what to do."""
 
 
+class CommandFailure(Refusal):
+    def __init__(self, message: str, code: int) -> None:
+        super().__init__(message)
+        self.code = code
+
+
 def release_of(version: str) -> tuple[int, ...]:
     return tuple(int(number) for number in re.findall(r"\d+", version)[:2])
 
@@ -72,5 +78,6 @@ def run(*command: str | Path, variables: dict[str, str] | None = None, check: bo
     except OSError as error:
         raise Refusal(f"can't run {command[0]}: {error.strerror}") from None
     if check and done.returncode != 0:
-        raise Refusal(f"{Path(command[0]).name} {command[1]}: {(done.stderr or done.stdout).strip()[-2000:]}")
+        output = (done.stderr or done.stdout).strip()[-2000:]
+        raise CommandFailure(f"{Path(command[0]).name} {command[1]}: {output}", done.returncode)
     return done.stdout

@@ -19,12 +19,15 @@ from pathlib import Path
 
 from ansible.module_utils.basic import AnsibleModule
 
-from .common import Json, Refusal, read, run, write
+from .common import CommandFailure, Json, Refusal, read, run, write
 from .system import BINARY, ETC, HOME, SETTINGS, TOOL, parse_settings
 
 NEWEST_RUN = HOME / "run"
 # Exists while this machine may have the cluster's hold.
 HOLDING = HOME / "holding"
+RELEASE_TIMEOUT = 30
+# An exit code of `ok-to-stop --release`.
+HELD_BY_ANOTHER = 4
 
 
 @contextmanager
@@ -91,11 +94,19 @@ class Machine:
         self.until("the permission to stop", lambda: self.ask(*question))
 
     def release(self) -> None:
-        """A failure does no harm: the hold is another's, or it ends by itself."""
+        """Retries while ZooKeeper elects a leader. If that takes too long, the next run releases the hold."""
+
+        def attempt() -> None:
+            try:
+                self.ask("ok-to-stop", "--release", "--owner", f"ansible@{self.address}")
+            except CommandFailure as failure:
+                if failure.code != HELD_BY_ANOTHER:
+                    raise
+            HOLDING.unlink()
+
         if HOLDING.exists():
             with suppress(Refusal):
-                self.ask("ok-to-stop", "--release", "--owner", f"ansible@{self.address}")
-                HOLDING.unlink()
+                self.until("the end of the hold", attempt, RELEASE_TIMEOUT)
 
     def trouble(self) -> str:
         """Says why the server has not caught up. Is empty if it has."""
