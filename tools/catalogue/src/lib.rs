@@ -2477,13 +2477,13 @@ catalogue! {
         mistake: "`ok-to-stop` counts a voter that does not answer.",
         violates: "a rolling restart stops no shard",
         needs: "a node that is down",
-        caught_by: Ci("stopping", "yes-is-safe"),
+        caught_by: Test("router"),
     }
     StopIgnoresLinks "stop-ignores-links" {
         mistake: "`ok-to-stop` counts voters that can't reach each other.",
         violates: "a rolling restart stops no shard",
         needs: "a cut link between the nodes that stay",
-        caught_by: Ci("stopping", "yes-is-safe"),
+        caught_by: Test("router"),
     }
     StatusCountsUnbuiltChild "status-counts-unbuilt-child" {
         mistake: "`status` counts an ancestor on a node as a whole replica of its child.",

@@ -137,6 +137,7 @@ mod tests {
             server: server::Settings {
                 zookeeper: Some(String::new()),
                 data_dir: Some("x".into()),
+                data_mount: Some("x".into()),
                 advertise: Some(String::new()),
                 zone: Some(String::new()),
                 min_free_space: Some(Size(1)),
@@ -160,6 +161,7 @@ mod tests {
             datanode: datanode::Settings {
                 zookeeper: Some(String::new()),
                 data_dir: Some("x".into()),
+                data_mount: Some("x".into()),
                 advertise: Some(String::new()),
                 zone: Some(String::new()),
                 min_free_space: Some(Size(1)),
@@ -176,6 +178,7 @@ mod tests {
                 seed: Some(Vec::new()),
                 parameter: Some(Vec::new()),
                 data_dir: Some("x".into()),
+                data_mount: Some("x".into()),
                 zookeeper: Some(String::new()),
                 slow_requests: Some(std::time::Duration::from_secs(1)),
                 ..dev::Settings::defaults()

@@ -621,6 +621,7 @@ async fn the_console_shows_the_controls_only_to_an_operator() {
     options.access.keyring = Some(Arc::new(Keyring::load(&files(KEYS)).unwrap()));
     let controls = router::Controls::new(router::ControlSettings::default());
     let router = router::start_controlled(options, controls).await.unwrap();
+    router.ready().await.unwrap();
     let console = router.in_process();
     let connection = Arc::new(environment::Connection::default());
     connection.set_encrypted();

@@ -23,7 +23,9 @@ const KEYS: usize = 12;
 
 impl Script {
     pub(super) async fn stop_after_each_yes(&self) -> Checked {
-        self.create(TABLE, 3).await?;
+        // With several leaders, a cut link always leaves a replica behind.
+        self.create(TABLE, if self.seed.is_multiple_of(2) { 1 } else { 3 })
+            .await?;
         let mut nodes = [1, 2, 3].map(HostId);
         nodes.rotate_left((self.seed % 3) as usize);
         let [first, second, third] = nodes;

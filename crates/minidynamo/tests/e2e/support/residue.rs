@@ -45,7 +45,15 @@ impl OnDisk {
         let files = files.map(|entry| entry.unwrap().file_name().into_string().unwrap());
         // A killed process may have left a temporary file of its mark.
         let files: BTreeSet<_> = files.filter(|name| name != "mark.new").collect();
-        let known = ["identity.json", "lock", "log", "mark", "reserve", "store"];
+        let known = [
+            "chroot",
+            "identity.json",
+            "lock",
+            "log",
+            "mark",
+            "reserve",
+            "store",
+        ];
         let known = known.map(str::to_owned);
         assert_eq!(files, known.into(), "{}", data_dir.display());
 

@@ -163,6 +163,22 @@ fn only_the_weak_voter_may_stop() {
     }
 }
 
+#[cfg(feature = "mutants")]
+#[test]
+fn counting_a_weak_voter_is_noticed() {
+    use mutants::{Mutant, assert_noticed};
+    assert_noticed(
+        Mutant("StopCountsSilentVoter"),
+        only_the_weak_voter_may_stop,
+        "does not answer",
+    );
+    assert_noticed(
+        Mutant("StopIgnoresLinks"),
+        only_the_weak_voter_may_stop,
+        "reach each other",
+    );
+}
+
 #[test]
 fn what_is_unknown_or_would_not_start_gets_a_no() {
     let cases: [Case; 4] = [
