@@ -53,13 +53,17 @@ def restart_and_lose_a_machine(lab):
     load.stop()
 
 
-def purge(lab):
-    server = lab.servers[0]
+def reinstall_and_purge(lab):
+    server, pids = lab.servers[0], "systemctl show -P MainPID minidynamo minidynamo-zookeeper"
+    before = server.run(pids).split()
+    server.run("dpkg --no-triggers --force-confold -i /var/lib/minidynamo-ansible/package.deb")
+    after = server.run(pids).split()
+    assert after[0] not in (before[0], "0") and after[1] == before[1], "only the server restarts"
     server.run("dpkg --no-triggers --purge minidynamo")
     assert not server.attempt("pgrep -x 'minidynamo|java'; find /etc/systemd /usr/bin ! -type d -name 'minid*'").stdout
     server.run("ls /etc/minidynamo/{key.pem,keys.toml} /var/lib/minidynamo/* /var/lib/minidynamo-zookeeper/myid")
 
 
 if __name__ == "__main__":
-    steps = Lab.set_up, check_cluster, Lab.check_second_run, try_every_port, restart_and_lose_a_machine, purge
-    sys.exit(main(*steps, time_limit=780))
+    steps = Lab.set_up, check_cluster, Lab.check_second_run, try_every_port, restart_and_lose_a_machine
+    sys.exit(main(*steps, reinstall_and_purge, time_limit=780))
