@@ -1,6 +1,7 @@
 """A machine's files, packages and services."""
 
 import os
+import pwd
 import re
 import shlex
 import socket
@@ -136,3 +137,13 @@ def zookeeper_mode() -> str:
             return next((line.split()[1] for line in connection.makefile() if line.startswith("Mode: ")), "")
     except OSError:
         return ""
+
+
+def is_unreadable(path: Path) -> bool:
+    """Whether the server lacks the permission for a file, as after a copy by hand."""
+    try:
+        user, found = pwd.getpwnam("minidynamo"), path.stat()
+    except (KeyError, FileNotFoundError):
+        return False
+    needed = 0o400 if found.st_uid == user.pw_uid else 0o040 if found.st_gid == user.pw_gid else 0o004
+    return not found.st_mode & needed

@@ -75,7 +75,7 @@ def stage(machine: Machine, given: Json) -> Json:
         write(STAGED / "removed.json", json.dumps(removed))
         check(machine, given["settings"], keys)
 
-    pending = removed + [name for name, content in keys.items() if differs(ETC / name, content)]
+    pending = removed + [name for name in keys if differs(ETC / name, keys[name]) or system.is_unreadable(ETC / name)]
     changed_files = [] if given["drained"] else [path for path, text in files.items() if differs(path, text)]
     pending += map(str, changed_files)
     if not given["drained"]:

@@ -57,7 +57,12 @@ def install_keys(machine: Machine, _given: Json) -> bool:
     files, changed = files_below(STAGED / "keys"), False
     # keys.toml names other files, so it comes last.
     for name in sorted(files, key=lambda name: name == "keys.toml"):
-        changed |= write(ETC / name, files[name], 0o644 if name == "ca.pem" else 0o640, "minidynamo")
+        path, mode = ETC / name, 0o644 if name == "ca.pem" else 0o640
+        changed |= write(path, files[name], mode, "minidynamo")
+        if system.is_unreadable(path):
+            shutil.chown(path, group="minidynamo")
+            path.chmod(mode)
+            changed = True
     for name in json.loads(read(STAGED / "removed.json")):
         (ETC / name).unlink(missing_ok=True)
         changed = True

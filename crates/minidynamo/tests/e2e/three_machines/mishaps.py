@@ -120,6 +120,13 @@ def start_a_stopped_cluster(lab):
     Load().stop()
 
 
+def mend_unreadable_keys(lab):
+    server, keys = lab.servers[0], "/etc/minidynamo/keys.toml"
+    server.run(f"chown root:root {keys} && chmod 600 {keys} && systemctl reload minidynamo")
+    lab.play()
+    assert server.run(f"stat -c '%G %a' {keys}").strip() == "minidynamo 640"
+
+
 if __name__ == "__main__":
     steps = refuse_bad_input, preview, revoke_while_a_machine_is_down, kill_runs, run_two_at_once, cut_off
-    sys.exit(main(Lab.set_up, *steps, start_a_stopped_cluster))
+    sys.exit(main(Lab.set_up, mend_unreadable_keys, *steps, start_a_stopped_cluster))
