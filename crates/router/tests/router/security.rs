@@ -476,6 +476,7 @@ async fn the_cluster_remembers_a_revoked_key() {
         );
         assert!(!works(&router, "writer").await, "accepted");
         keyring.reload_files(files(&format!("{KEYS}\n")));
+        assert_eq!(router.metrics()().revoked_keys_in_file, 1, "revived");
     }
 
     // Stored fingerprints must keep their meaning.
@@ -678,7 +679,7 @@ fn mistakes_with_keys_are_noticed() {
     assert_noticed(
         Mutant("ReloadRevivesKey"),
         the_cluster_remembers_a_revoked_key,
-        "Ok(",
+        "revived",
     );
     assert_noticed(
         Mutant("KeysBeforeRevocations"),
