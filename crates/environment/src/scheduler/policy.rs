@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::queues::{Lane, PERIOD, Queues};
+use super::queues::{CORE_WAVE, Lane, PERIOD, Queues};
 use super::slices::{Slices, WHOLE};
 use super::{Demand, Waiter};
 
@@ -58,7 +58,7 @@ pub struct Limits {
 
 impl Limits {
     pub fn for_cores(cores: usize) -> Self {
-        let wave = 750 * cores.max(2) as u64;
+        let wave = CORE_WAVE * cores.max(2) as u64;
         Self {
             cores,
             wave,

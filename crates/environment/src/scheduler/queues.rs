@@ -28,6 +28,10 @@ const MOST_PERIODS_ON_WIRE: f64 = 1.5;
 const RESERVE: u64 = 4;
 /// A flow is a flood if it asks for more waves than this in a period.
 const FLOOD: u64 = 7;
+/// What each core adds to a wave.
+pub(super) const CORE_WAVE: u64 = 750;
+/// Writes gain less from cores than reads, so their floods are judged as on at most this many.
+const WRITING_CORES: u64 = 8;
 /// With more waves than this, a flow that floods another router is no light client here. Otherwise
 /// an application would hold itself back there, and so keep that router's queue long for good.
 const PART_OF_FLOOD: u64 = 2;
@@ -471,7 +475,7 @@ impl<W: Waiter> Queues<W> {
 
     /// Begins the next period, and says which clients there are. Other routers have floods `elsewhere`.
     pub(super) fn end_period(&mut self, elsewhere: Demand) -> Demand {
-        let (period, wave, mut demand) = (self.period, self.wave, Demand::NONE);
+        let (period, mut demand) = (self.period, Demand::NONE);
         self.flooded.clear();
         self.usually_finished = self
             .usually_finished
@@ -481,6 +485,12 @@ impl<W: Waiter> Queues<W> {
         self.flows.retain(|flow, queue| {
             let backlog = queue.length as u64 * queue.usual.unwrap_or(0);
             let asked = std::mem::take(&mut queue.asked).max(backlog);
+            let wave = match flow.lane {
+                Lane::Write | Lane::Transaction | Lane::BulkWrite => {
+                    self.wave.min(WRITING_CORES * CORE_WAVE)
+                }
+                _ => self.wave,
+            };
             if asked > FLOOD * wave {
                 queue.flooded = Some(period);
             }

@@ -363,3 +363,15 @@ async fn requests_that_share_a_turn_divide_its_cost() {
     drop(shared);
     assert_eq!(scheduler.usual_cost(flow(1)), Some(200));
 }
+
+#[tokio::test(start_paused = true)]
+async fn on_a_large_machine_writes_are_a_flood_earlier_than_reads() {
+    for (lane, floods) in [(Lane::Get, 0), (Lane::Write, 1), (Lane::BulkWrite, 1)] {
+        let scheduler = Scheduler::new(Limits::for_cores(64));
+        for _ in 0..100 {
+            drop(scheduler.try_turn(Flow { tenant: 1, lane }, Cost::Known(10_000)));
+            sleep(10 * MILLI).await;
+        }
+        assert_eq!(scheduler.demand_for_routers().floods(), floods, "{lane:?}");
+    }
+}
