@@ -50,14 +50,14 @@ impl Workers {
         self.slots.len()
     }
 
-    /// The number of the worker that a shard belongs to.
+    /// The number of the worker that a shard belongs to. A table's shards take the workers in turn.
     pub fn slot_of(&self, shard: ShardId) -> usize {
         if self.slots.len() == 1 {
             return 0;
         }
         let mut hasher = std::hash::DefaultHasher::new();
-        shard.hash(&mut hasher);
-        (hasher.finish() % self.slots.len() as u64) as usize
+        shard.table.hash(&mut hasher);
+        ((hasher.finish() / 2 + u64::from(shard.number)) % self.slots.len() as u64) as usize
     }
 
     /// Sends an input to a worker by its number.
@@ -115,5 +115,32 @@ impl Workers {
     /// Sends a job to a shard's applier, ahead of all jobs that its worker sends later.
     pub fn apply(&self, shard: ShardId, job: ApplyJob) {
         self.slots[self.slot_of(shard)].applier.bring(vec![job]);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn the_shards_of_a_table_use_all_workers_and_so_do_many_small_tables() {
+        let workers = Workers::new(&Tuning {
+            workers: 8,
+            ..Tuning::default()
+        });
+        let slot = |table, number| workers.slot_of(ShardId::new(table, number));
+        assert_eq!(
+            (0..8).map(|it| slot(7, it)).collect::<BTreeSet<_>>().len(),
+            8
+        );
+        assert_eq!(
+            (0..99)
+                .map(|it| slot(8 * it, 0))
+                .collect::<BTreeSet<_>>()
+                .len(),
+            8
+        );
     }
 }

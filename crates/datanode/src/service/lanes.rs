@@ -22,7 +22,7 @@ const BUSY_THREADS: usize = 4;
 /// A longer read has waited for the disk, and the others of its group probably will.
 const LONGEST_SHORT: Duration = Duration::from_micros(200);
 
-type Work = Box<dyn FnOnce() + Send>;
+pub(super) type Work = Box<dyn FnOnce() + Send>;
 
 /// The queue needs no limit, because the node's operations in flight have one.
 #[derive(Clone)]
@@ -68,6 +68,17 @@ impl Lanes {
             let group = group.lock().take();
             lanes.run_group(group.unwrap_or_default());
         }));
+    }
+
+    /// Gives one thread to several reads that should be short.
+    pub(super) fn run_together(&self, group: Vec<Work>) {
+        let lanes = self.clone();
+        self.run(Box::new(move || lanes.run_group(group)));
+    }
+
+    /// For short work that never waits for the disk.
+    pub(super) fn run_as_task(&self, work: impl FnOnce() + Send + 'static) {
+        self.runtime.spawn(async move { work() });
     }
 
     /// Runs one read after the other while they are short. The rest then get their own threads.

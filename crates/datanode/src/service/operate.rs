@@ -1,6 +1,6 @@
 //! `Operate`: carries operations of many callers over one stream.
 //!
-//! Eventual gets and queries are answered here. All other operations go to their shard's worker.
+//! Eventual gets and queries are answered in `reads`. All other operations go to their shard's worker.
 //! The answers are queued for the stream. Whenever the transport can send, it takes all queued answers,
 //! so batches form without a timer.
 //!
@@ -15,6 +15,8 @@
 //! operations in flight on this node. If the operation was forwarded, the next node is told to
 //! cancel it, too. A proposed write can't be cancelled and ends normally.
 
+mod reads;
+
 use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -28,20 +30,20 @@ use api::{Error, convert};
 use environment::{Clock, Demand, Offload, Scheduler};
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt};
-use model::{Consistency, Key, NodeId, Operation, Read, Response, ShardId, limits};
+use model::{Consistency, NodeId, Operation, Read, ShardId, limits};
 use raft::Index;
 use rpc::local::{Answers, Operations};
-use shard::ReadHandle;
 use tokio::sync::{Notify, mpsc};
 use tonic::{Status, Streaming};
 
+use self::reads::{DiskRead, Pages};
 use super::Service;
 use super::cancelled::Cancelled;
 use super::lanes::Lanes;
 use super::unsound::submit_if_readable;
 use crate::admission::{Admission, overloaded};
 use crate::operation::{Reply, ReplySink, Request, ShardResult, Shortcut};
-use crate::replica_readers::{self, EventualRead, ReplicaReaders};
+use crate::replica_readers::{EventualRead, ReplicaReaders};
 use crate::runtime::Workers;
 use crate::senders::Senders;
 use crate::worker::Input;
@@ -124,8 +126,8 @@ struct Intake {
 struct Admitted {
     /// By the number of their worker.
     requests: BTreeMap<usize, Vec<Request>>,
-    /// Eventual reads that need the disk, with their correlation ids.
-    disk_reads: Vec<(u64, ReadHandle, Key)>,
+    disk_reads: Vec<DiskRead>,
+    pages: Pages,
 }
 
 /// Where the answers of a stream go.
@@ -279,89 +281,17 @@ impl Intake {
                 self.sink.answer(correlation, None, Err(error));
             }
         }
-        self.read_later(&mut admitted);
+        self.read_later(&mut admitted.disk_reads);
         self.hand_in(&mut admitted);
     }
 
-    /// Leaves the reads that need the disk to other threads.
-    fn read_later(&self, admitted: &mut Admitted) {
-        for (correlation, reader, key) in admitted.disk_reads.drain(..) {
-            let permit = match self.admission.admit(key.bytes()) {
-                Ok(permit) => permit,
-                Err(error) => {
-                    self.sink.answer(correlation, None, Err(error));
-                    continue;
-                }
-            };
-            let reply = Reply::new(self.sink.clone(), correlation, false, Some(permit));
-            let backlog = Arc::clone(&self.backlog);
-            let is_slow = reader.has_slow_reads();
-            let read = Box::new(move || {
-                if backlog.is_full() {
-                    return reply.fail(None, overloaded("too many answers wait to be sent"));
-                }
-                reply.answer(None, replica_readers::get(&reader, &key));
-            });
-            if is_slow {
-                self.sink.lanes.run(read);
-            } else {
-                self.sink.lanes.run_short(read);
-            }
-        }
-    }
-
-    /// Sends the requests to the workers, and answers the reads that need the disk.
+    /// Sends the requests to the workers, and starts the reads.
     fn hand_in(&self, admitted: &mut Admitted) {
         for (slot, requests) in std::mem::take(&mut admitted.requests) {
             self.workers.send_to(slot, Input::Requests(requests));
         }
-        let Some((_, reader, _)) = admitted.disk_reads.first() else {
-            return;
-        };
-        // The reads must not wait for each other, nor the stream for them.
-        if reader.has_slow_reads() {
-            return self.read_later(admitted);
-        }
-        // Another thread takes over the heartbeats. That is not free, so do it once for all reads.
-        let read = self.offload.try_in_place(|| {
-            for (correlation, reader, key) in admitted.disk_reads.drain(..) {
-                let answer = replica_readers::get(&reader, &key);
-                self.sink.answer(correlation, None, answer);
-            }
-        });
-        if read.is_none() {
-            self.read_later(admitted);
-        }
-    }
-
-    /// Answers a small page at once. Any other gets a thread, because its size is unknown.
-    fn query(
-        &self,
-        correlation: u64,
-        reader: ReadHandle,
-        read: &Read,
-        bytes: usize,
-    ) -> Result<(), Error> {
-        if let Some(page) = reader.small_page(read) {
-            self.sink
-                .answer(correlation, None, Ok(Response::Page(page)));
-            return Ok(());
-        }
-        let permit = self.admission.admit(bytes + read.page_bytes())?;
-        let reply = Reply::new(self.sink.clone(), correlation, false, Some(permit));
-        let (read, board) = (read.clone(), Arc::clone(self.readers.board()));
-        self.sink.run(Box::new(move || {
-            if reply.is_cancelled() {
-                return reply.fail(None, crate::worker::cancelled());
-            }
-            if reply.is_crowded() {
-                return reply.fail(None, overloaded("too many answers wait to be sent"));
-            }
-            let page = replica_readers::page(reader.items(), &read);
-            board.damage.note_read(reader.shard(), &page);
-            reply.answer(None, page);
-        }));
-        Ok(())
+        self.start_pages(&mut admitted.pages);
+        self.read_from_disk(&mut admitted.disk_reads);
     }
 
     /// Answers an eventual read from memory at once. Adds any other operation to `admitted` if the
@@ -396,7 +326,7 @@ impl Intake {
             if now < arrived + timeout
                 && let Some(reader) = self.readers.for_query(shard, read, now)
             {
-                return self.query(correlation, reader, read, bytes);
+                return self.query((correlation, bytes), reader, read, &mut admitted.pages);
             }
             shortcut = operation.shortcut.and_then(|offered| match offered {
                 Offered::AtLeast(index) => {
@@ -506,7 +436,7 @@ fn result_bytes(result: &OperationResult) -> usize {
 #[cfg(test)]
 mod tests {
     use futures::FutureExt;
-    use model::VersionedValue;
+    use model::{Response, VersionedValue};
     use shard::testing::ColdStore;
     use storage::state::StateStore;
 
@@ -680,6 +610,58 @@ mod tests {
                 answer,
                 is_answered.then(|| Response::Page(model::Page::default()))
             );
+        }
+    }
+
+    #[tokio::test]
+    async fn other_tasks_answer_the_further_pages_of_a_frame_while_there_is_room() {
+        for is_crowded in [false, true] {
+            let (intake, mut results) = reading(Arc::new(storage::state::MemoryStore::new()));
+            intake
+                .readers
+                .set_age(ShardId::new(1, 0), crate::worker::DataAge::Current);
+            intake.readers.ages_hold_until(u64::MAX);
+            let (scan, consistency) = (
+                Box::new(shard::testing::query("key")),
+                Consistency::Eventual,
+            );
+            assert!(
+                intake
+                    .take(reads(&Read::Scan { scan, consistency }, 20))
+                    .await
+            );
+            // The last two find no permit, and stay with the stream.
+            assert_eq!(
+                (results.len(), intake.admission.in_flight()),
+                (reads::GROUP + 2, 10)
+            );
+            intake.backlog.bytes.store(
+                if is_crowded { BACKLOG_BYTES } else { 0 },
+                Ordering::Relaxed,
+            );
+            let mut pages = 0;
+            for _ in 0..20 {
+                pages += usize::from(convert::answer(results.recv().await.unwrap().kind).is_ok());
+            }
+            assert_eq!(pages, if is_crowded { 10 } else { 20 });
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn many_reads_from_files_run_on_several_threads() {
+        let store = Arc::new(SlowStore::default());
+        let (intake, mut results) = reading(store.clone());
+        let (release, disk) = std::sync::mpsc::channel();
+        store.during_next_get(move || {
+            disk.recv_timeout(std::time::Duration::from_secs(20))
+                .unwrap()
+        });
+        tokio::spawn(async move { intake.take(gets(2 * reads::GROUP as u64)).await });
+        for number in 0..2 * reads::GROUP {
+            if number == reads::GROUP {
+                release.send(()).unwrap();
+            }
+            assert!(convert::answer(results.recv().await.unwrap().kind).is_ok());
         }
     }
 
