@@ -45,6 +45,8 @@ use bytes::Bytes;
 pub use activity::{Activity, LOOKUP_BOUNDS_MICROS};
 pub use error::StoreError;
 pub use lsm::{LsmOptions, LsmStore};
+#[cfg(any(test, feature = "testing"))]
+pub use lsm::{forecast, trial};
 pub use memory::MemoryStore;
 pub use soundness::{Finding, Soundness};
 
@@ -165,6 +167,9 @@ pub trait StateStore: Send + Sync + 'static {
     /// writes to disk if it may use more space.
     fn set_spare_space(&self, _bytes: u64) {}
 
+    /// Says whether the log waits for slow syncs. A merge then takes only one thread.
+    fn set_slow_syncs(&self, _are_slow: bool) {}
+
     /// Shrinks the cache of items, because other caches have this many bytes of its memory. A later
     /// call replaces the number.
     fn lend_cache(&self, _bytes: u64) {}
@@ -191,6 +196,10 @@ pub trait StateView: Send + Sync {
 
     /// The same in the opposite order.
     fn scan_back(&self, range: &KeyRange) -> Scan;
+
+    /// Says that no plain view will repeat the scans of this [cached one](StateStore::cached_view).
+    /// Only then do they count as a reason to merge early.
+    fn was_enough(&self) {}
 
     /// The first key of a range, as far as damage lets it be read. If a deletion is unreadable, this
     /// may be the deleted key.

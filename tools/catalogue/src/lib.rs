@@ -2053,6 +2053,30 @@ catalogue! {
         needs: "a stale block with the same length and last key",
         caught_by: Test("storage"),
     }
+    BoundaryKeyLost "boundary-key-lost" {
+        mistake: "The key at which a merge is divided belongs to neither range.",
+        violates: "the store has what was written",
+        needs: "a divided merge",
+        caught_by: Test("storage"),
+    }
+    FailedRangeIgnored "failed-range-ignored" {
+        mistake: "A merge installs the tables of some ranges, although another one has stopped.",
+        violates: "the store has what was written",
+        needs: "damage in one range of a divided merge",
+        caught_by: Test("storage"),
+    }
+    FinishedRangeStays "finished-range-stays" {
+        mistake: "A merge that stops leaves the files of its finished ranges.",
+        violates: "a stopped merge gives its space back",
+        needs: "a range that stops after another one has ended",
+        caught_by: Test("storage"),
+    }
+    RangeIgnoresChecksum "range-ignores-checksum" {
+        mistake: "A merge does not compare the checksum of a file that several ranges share.",
+        violates: "damage gives the right answer or an error",
+        needs: "a stale block in a table without stamps, and a divided merge",
+        caught_by: Test("storage"),
+    }
     MergeIgnoresChecksum "merge-ignores-checksum" {
         mistake: "A merge does not compare the checksums of the files that it reads.",
         violates: "damage gives the right answer or an error",

@@ -2,7 +2,7 @@
 //!
 //! A disk that is only slow is no limit, and neither is one that is only busy: the log syncs
 //! without a pause under any steady load. So each sign needs both, and must last. The result is a
-//! notice for operators. It changes neither the node's health nor its behaviour.
+//! notice for operators. It does not change the node's health, but slow syncs keep merges undivided.
 
 use std::time::Duration;
 

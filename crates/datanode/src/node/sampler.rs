@@ -33,6 +33,7 @@ impl Sampler {
                 let disk_use = meter.add(&Sample { millis, log, store });
                 log_changes(&limits, &disk_use.limits);
                 limits.clone_from(&disk_use.limits);
+                self.store.set_slow_syncs(limits.contains(&Limit::Syncs));
                 self.disk_use.send_replace(Some(disk_use));
             }
             tokio::time::sleep(INTERVAL).await;

@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::support::{Cluster, ClusterOptions, Output, eventually};
+use crate::support::{Cluster, ClusterOptions, Output, eventually, metrics_of};
 
 /// Mounts a file system at `$0` that has no room for any file.
 const FULL: &str =
@@ -65,6 +65,41 @@ async fn nodes_whose_disks_refused_writes_open_their_stores_again() {
     })
     .await;
     assert!(patient.get("people", "ada").await.unwrap().is_some());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn items_survive_a_divided_compaction_and_a_kill() {
+    let mut cluster = ClusterOptions::new(0, 1).prepare().await;
+    cluster.add_node(&["--cache-memory=16MiB"]);
+    cluster.nodes[0].set_variable("MINIDYNAMO_MERGE_THREADS", "3");
+    cluster.start_all().await;
+    cluster.tables(0).create("people", 1, 1).await.unwrap();
+    let (kv, value) = (cluster.kv(0), |item: u32| {
+        format!("{item:10}").repeat(30_000)
+    });
+    // Five memtables.
+    let items = 0..280;
+    for item in items.clone() {
+        kv.put("people", item.to_string(), value(item))
+            .await
+            .unwrap();
+    }
+    eventually("a merge is divided", Duration::from_mins(1), || async {
+        let metrics = metrics_of(&cluster.nodes[0]).await;
+        metrics
+            .contains("minidynamo_divided_compactions_total 1")
+            .then_some(())
+            .ok_or(metrics)
+    })
+    .await;
+    cluster.nodes[0].kill();
+    cluster.nodes[0].start().await;
+    for item in items {
+        assert!(
+            kv.get("people", item.to_string()).await.unwrap() == Some(value(item)),
+            "{item}"
+        );
+    }
 }
 
 const TABLES: &str = "store/keyspaces/1/tables";

@@ -65,7 +65,9 @@ impl ReadHandle {
         let is_whole = page.scanned > 0
             || current_generation(&*items.view, shard).ok()?? == generation
             || mutant!(OldGenerationQueried);
-        is_whole.then_some(page)
+        is_whole
+            .then_some(page)
+            .inspect(|_| items.view.was_enough())
     }
 }
 

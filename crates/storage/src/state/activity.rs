@@ -20,6 +20,8 @@ pub struct Activity {
     pub flushed_plain_bytes: u64,
     /// Written to tables by compaction.
     pub compacted_bytes: u64,
+    /// The merges that several threads have shared.
+    pub divided_merges: u64,
     /// The present size of all tables.
     pub table_bytes: u64,
     /// An estimate of the bytes in tables that are deleted or replaced.

@@ -69,6 +69,11 @@ fn add_writes(text: &mut Exposition, disk_use: &DiskUse) {
             store.flushed_plain_bytes,
         ),
         (
+            "minidynamo_divided_compactions_total",
+            "Compactions that several threads have shared.",
+            store.divided_merges,
+        ),
+        (
             "minidynamo_log_syncs_total",
             "Syncs of the Raft log.",
             log.syncs,

@@ -220,7 +220,7 @@ impl Shared {
             self.add_finding(&mut checks.soundness, path, detail, owned(&table.keys));
         }
         drop(checks);
-        self.hurry();
+        self.hurry(&self.writer.lock(), true);
         self.save_checks();
         // The file of an earlier hole gets no rewrite, and its fault may have passed already.
         self.close_holes(table, pause);

@@ -2,7 +2,7 @@
 //!
 //! Each round removes what drops have hidden, rewrites one table with [garbage](super::garbage) or
 //! damage, and does one merge of the [plan](super::plan). So no kind of work waits for another that
-//! does not fit, or never ends.
+//! does not fit, or never ends. The merge is [paced](super::pacing) until other work waits for it.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -13,8 +13,10 @@ use parking_lot::WaitTimeoutResult;
 use super::Shared;
 use super::error::Stop;
 use super::garbage::{Budget, Garbage, MANY_DROPS};
+use super::pacing::Pace;
 use super::plan::{Extent, Kind, LEAST_DUE_RUNS, Merge, Plan, Shape};
 use super::version::{Hole, Run, Version};
+use super::writer::Writer;
 use crate::state::StoreError;
 
 /// How often an idle thread looks at the scans and the space.
@@ -70,7 +72,7 @@ impl Shared {
     }
 
     fn is_calm(&self) -> bool {
-        !self.is_over() && !self.has_urgent_work.load(Relaxed)
+        !self.is_over() && !self.has_waiting_work.load(Relaxed)
     }
 
     /// The work for which a merge has given way must not wait for the pause.
@@ -80,12 +82,19 @@ impl Shared {
             .wait_while_for(writer, |_| self.is_calm(), STOPPED_PAUSE)
     }
 
-    /// A merge may take minutes. This stops it, unless writers would soon have to wait for it.
-    pub(super) fn hurry(&self) {
-        if !self.writer.lock().has_many_runs() {
+    /// Ends the pacing. A merge may still take minutes, so damage or short space stop it, unless
+    /// writers would soon have to wait for it.
+    pub(super) fn hurry(&self, writer: &Writer, is_for_damage: bool) {
+        if (is_for_damage || self.is_short(writer)) && !writer.debt.has_many_runs() {
             self.has_urgent_work.store(true, Relaxed);
         }
+        self.has_waiting_work.store(true, Relaxed);
         self.changed.notify_all();
+    }
+
+    /// Whether space is short.
+    pub(super) fn is_short(&self, writer: &Writer) -> bool {
+        self.spare_bytes.load(Relaxed) < writer.activity.table_bytes / SHORT_PART
     }
 
     /// Removes the tables and the holes that drops hide.
@@ -105,9 +114,14 @@ impl Shared {
         })
     }
 
-    fn merge(&self, merge: Option<Merge>, table_bytes: u64) -> Result<(), Stop> {
+    pub(super) fn merge(
+        &self,
+        merge: Option<Merge>,
+        table_bytes: u64,
+        pace: &Pace<'_>,
+    ) -> Result<(), Stop> {
         merge.map_or(Ok(()), |it| {
-            self.install_merge(self.write_merge(it, table_bytes)?)
+            self.install_merge(self.write_merge(it, table_bytes, pace)?)
         })
     }
 }
@@ -119,27 +133,69 @@ impl Compactor {
             Err(Stop::Failed(error)) => Err(error),
             other => Ok(other.is_err()),
         };
-        shared.has_urgent_work.store(false, Relaxed);
+        let writer = shared.writer.lock();
+        for flag in [
+            &shared.has_urgent_work,
+            &shared.has_waiting_work,
+            &shared.has_bulk_writer,
+        ] {
+            flag.store(false, Relaxed);
+        }
+        drop(writer);
         let removal = is_stopped(shared.remove_hidden())?;
         let rewrite = self.next_rewrite(shared);
-        let rewritten = shared.merge(rewrite.clone(), u64::MAX);
+        let rewritten = shared.merge(rewrite.clone(), u64::MAX, &Pace::default());
         match (&rewritten, rewrite.as_ref().map(|it| &it.parts[0])) {
             (Err(Stop::NoRoom), Some((run, at))) => self
                 .garbage
                 .note_stop(&shared.views.version().tree.runs[*run][at.start]),
             (Ok(()), Some(_))
                 if Some(Instant::now()) < self.rewrites_until
-                    && !shared.writer.lock().has_many_runs() =>
+                    && !shared.writer.lock().debt.has_many_runs() =>
             {
                 return Ok(removal);
             }
             _ => {}
         }
         let rewrite = is_stopped(rewritten)?;
+        // A drop may have come during the rewrite.
+        let removal =
+            removal || shared.has_waiting_work.load(Relaxed) && is_stopped(shared.remove_hidden())?;
         let (plan, begun) = (self.plan(shared), Instant::now());
-        let merge = is_stopped(shared.merge(plan.merge, plan.table_bytes))?;
-        self.rewrites_until = Some(Instant::now() + begun.elapsed() / REWRITE_PART);
+        let allowance = shared.writer.lock().debt.allowance(&plan);
+        let pace = self.pace(shared, allowance);
+        let merge = is_stopped(shared.merge(plan.merge.clone(), plan.table_bytes, &pace))?;
+        let worked = begun.elapsed().saturating_sub(pace.into_rests());
+        if !merge {
+            shared.writer.lock().debt.end(&plan);
+        }
+        self.rewrites_until = Some(Instant::now() + worked / REWRITE_PART);
         Ok(removal || rewrite || merge)
+    }
+
+    /// The search for garbage goes on while the merge rests.
+    fn pace<'a>(&'a mut self, shared: &'a Shared, allowance: u64) -> Pace<'a> {
+        let is_awaited = || {
+            let writer = shared.writer.lock();
+            let is_pressed = writer.debt.leeway() < 0.0 || shared.is_short(&writer);
+            drop(writer);
+            is_pressed || self.do_scans_suffer(shared) || self.next_rewrite(shared).is_some()
+        };
+        Pace::new(shared, allowance, Box::new(is_awaited))
+    }
+
+    fn do_scans_suffer(&mut self, shared: &Shared) -> bool {
+        let tree = Arc::clone(&shared.views.version().tree);
+        let first = tree.first_level();
+        let first_bytes = first.iter().flatten().map(|it| it.bytes).sum();
+        let needless = first.len().saturating_sub(LEAST_DUE_RUNS - 1) as u64;
+        let seeks = shared.seeks.swap(0, Relaxed);
+        self.seeks = if needless == 0 {
+            0
+        } else {
+            self.seeks + seeks * needless / first.len() as u64
+        };
+        self.seeks * SEEK_BYTES > first_bytes
     }
 
     pub(super) fn plan(&mut self, shared: &Shared) -> Plan {
@@ -153,15 +209,6 @@ impl Compactor {
                 .collect()
         }
         let tree = Arc::clone(&shared.views.version().tree);
-        let first = tree.first_level();
-        let first_bytes = first.iter().flatten().map(|it| it.bytes).sum();
-        let needless = first.len().saturating_sub(LEAST_DUE_RUNS - 1) as u64;
-        let seeks = shared.seeks.swap(0, Relaxed);
-        self.seeks = if needless == 0 {
-            0
-        } else {
-            self.seeks + seeks * needless / first.len() as u64
-        };
         let room = shared.room(shared.kept_free(Kind::Plain));
         let shape = Shape {
             runs: tree.runs.iter().map(extents).collect(),
@@ -170,14 +217,13 @@ impl Compactor {
             spare_bytes: shared.spare_bytes.load(Relaxed).min(room),
             // The journal, the log and flushes take space meanwhile.
             room: room / 3 * 2,
-            scans_suffer: self.seeks * SEEK_BYTES > first_bytes,
+            scans_suffer: self.do_scans_suffer(shared),
         };
         let plan = shape.plan();
-        shared.due_runs.store(plan.due_runs, Relaxed);
-        let was_postponed = std::mem::replace(
-            &mut shared.writer.lock().merge_is_postponed,
-            plan.is_postponed,
-        );
+        let mut writer = shared.writer.lock();
+        let was_postponed = writer.debt.is_postponed;
+        writer.debt.begin(&plan);
+        drop(writer);
         if plan.is_postponed && !was_postponed {
             tracing::warn!("a compaction does not fit on the disk, and waits for free space");
         }
@@ -190,7 +236,7 @@ impl Compactor {
             shared.views.next() + writer.lists,
             std::mem::take(&mut writer.removed),
         );
-        let is_short = shared.spare_bytes.load(Relaxed) < writer.activity.table_bytes / SHORT_PART;
+        let is_short = shared.is_short(&writer);
         drop(writer);
         let (version, haste) = (shared.views.version(), if is_short { HASTE } else { 1 });
         let budget = Budget {
@@ -204,7 +250,11 @@ impl Compactor {
             self.garbage.note_flush();
         }
         let now = Instant::now();
-        self.next_survey.get_or_insert(now);
+        let longest_pause = self.garbage.longest_pause(budget);
+        self.next_survey = Some(
+            self.next_survey
+                .map_or(now, |it| it.min(now + longest_pause)),
+        );
         while let Some(due) = self
             .next_survey
             .filter(|it| *it <= now && now.elapsed() < IDLE_LOOK)
@@ -213,7 +263,7 @@ impl Compactor {
             let found = self
                 .garbage
                 .survey_next(&version, &shared.pending, state, budget);
-            let pause = (begun.elapsed() * SURVEY_PART / haste).min(budget.rest / 8);
+            let pause = (begun.elapsed() * SURVEY_PART / haste).min(longest_pause);
             self.next_survey = found.map(|has_found| if has_found { due } else { due + pause });
         }
         self.flush_garbage(shared, &version, budget);

@@ -15,6 +15,8 @@ use crate::state::StoreError;
 
 /// A memtable takes at most this fraction of the spare space. Two journals and a flush must fit.
 const SPARE_PART: u64 = 8;
+/// On average, a memtable fills this part of its memory.
+pub(super) const MEAN_PERCENT: u64 = 85;
 /// Upper bounds of what a table needs besides its keys and values: for each of them, and in all.
 const TABLE_BYTES_PER_KEY: u64 = 24;
 const TABLE_BYTES: u64 = 64 << 10;
@@ -36,7 +38,8 @@ impl Shared {
 
     /// Replicas get the same writes. With equal sizes, they would all flush at once (decision 37).
     pub(super) fn size_next_memtable(&self, writer: &mut Writer) {
-        (writer.limit, writer.percent) = (0, rand::random_range(75..=95));
+        (writer.limit, writer.percent) =
+            (0, rand::random_range(MEAN_PERCENT - 10..=MEAN_PERCENT + 10));
         self.fit_memtable(writer);
     }
 
@@ -44,9 +47,13 @@ impl Shared {
     /// because writers would then wait for the flush that makes room.
     pub(super) fn fit_memtable(&self, writer: &mut Writer) {
         let (bytes, sealed) = (self.memtable_bytes(), self.retired.lock().memtable_bytes());
-        writer.fit_runs(self.spare_bytes.load(Relaxed) / bytes.max(1));
+
         let left = bytes.min((2 * bytes).saturating_sub(sealed));
         let left = left.max(self.options.least_memtable_bytes);
+        writer.debt.fit(
+            self.spare_bytes.load(Relaxed) / bytes.max(1),
+            bytes / 100 * MEAN_PERCENT,
+        );
         let sizes = (writer.limit.max(left), left / 100 * writer.percent);
         if sizes != (writer.limit, writer.target) {
             (writer.limit, writer.target) = sizes;

@@ -21,6 +21,10 @@ const DELETED_PART: u64 = 3;
 const SHORT_PART: u64 = 8;
 /// A rewrite that has run out of room is not tried again for this long.
 const STOPPED_REST: Duration = Duration::from_secs(20);
+/// [`Budget::rest`] has time for at least so many surveys. Without a sign of garbage, it is enough
+/// that so many rests have time for all tables.
+const SURVEYS_PER_REST: u32 = 8;
+const CALM_RESTS: u32 = 30;
 /// With more drops, tables are rewritten so that some end.
 pub(super) const MANY_DROPS: usize = 1000;
 
@@ -119,6 +123,15 @@ impl Garbage {
         let before = std::mem::replace(&mut known.survey, Survey::of(version, pending, run, table));
         (known.at, known.state, known.hints) = (now, Some(state), 0);
         Some(budget.gain(table, before.now) == 0 && budget.gain(table, known.survey.now) > 0)
+    }
+
+    /// The longest pause after a survey. A slow disk gets long ones while nothing points to garbage.
+    pub(super) fn longest_pause(&self, budget: Budget) -> Duration {
+        let eager = budget.rest / SURVEYS_PER_REST;
+        if budget.is_short || self.0.values().any(|it| it.hints > 0) {
+            return eager;
+        }
+        eager.max(budget.rest * CALM_RESTS / self.0.len().max(1) as u32)
     }
 
     fn survey(&self, table: &Table) -> Survey {

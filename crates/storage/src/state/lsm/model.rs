@@ -1,7 +1,7 @@
 //! Compares a store with a map, under random batches, drops, crashes and [faults of the disk](faults).
 //!
-//! The store has no threads. The seed steps the start and the end of each flush and merge, so a
-//! failure repeats. `STORE_SEEDS=100..200` chooses other seeds.
+//! The store has no threads. The seed steps the start and the end of each flush and merge, and the
+//! ranges of a merge take turns, so a failure repeats. `STORE_SEEDS=100..200` chooses other seeds.
 
 mod faults;
 
@@ -19,6 +19,7 @@ use super::error::Stop;
 use super::flush::Sealed;
 use super::format::Table;
 use super::merge::Merged;
+use super::pacing::Pace;
 use super::plan::Merge;
 use super::tests::{everything, quick_dir, random_bytes, stepped};
 use super::*;
@@ -227,7 +228,9 @@ impl World {
             }
             _ => self.compactor.plan(shared).merge,
         };
-        match merge.map(|it| shared.write_merge(it, self.random.random_range(2000..20_000))) {
+        match merge.map(|it| {
+            shared.write_merge(it, self.random.random_range(2000..20_000), &Pace::default())
+        }) {
             Some(Err(Stop::Interrupted)) if self.has_bad_disk => {}
             merged => self.merge = merged.map(Result::unwrap),
         }
@@ -241,7 +244,7 @@ impl World {
             let intact = run
                 .iter()
                 .filter(|table| !self.spoilt.contains_key(table.path()));
-            for entry in intact.flat_map(|it| it.scan()).map(Result::unwrap) {
+            for entry in intact.flat_map(|it| it.scan(&it.keys)).map(Result::unwrap) {
                 assert!(newest.insert(entry.key, entry.seqno) < Some(entry.seqno));
             }
         }
@@ -270,6 +273,7 @@ impl World {
             most_table_bytes: 16 << 10,
             // A cache would hide the bad blocks.
             cache_bytes: if self.has_bad_disk { 0 } else { 1 << 20 },
+            merge_threads: [1, 3, 3, 8][self.history.len() % 4],
             least_drop_bytes: self.random.random_range(0..2) * 8000,
             ..stepped()
         };
@@ -431,11 +435,13 @@ fn a_store_has_what_a_map_has() {
 fn the_model_notices_each_broken_rule() {
     use mutants::Mutant;
     for mutant in [
+        Mutant("BoundaryKeyLost"),
         Mutant("DeletionGoesEarly"),
         Mutant("DeletionGoesInHole"),
         Mutant("DeletionUnmarked"),
         Mutant("DropEndsEarly"),
         Mutant("EmptySortKeySkipped"),
+        Mutant("FailedRangeIgnored"),
         Mutant("ForeignBlockBelieved"),
         Mutant("HoleNotAsked"),
         Mutant("JournalGapIgnored"),

@@ -17,6 +17,9 @@ const TABLE_PART: u64 = 64;
 const DESCRIPTORS_PART: u64 = 8;
 const DESCRIPTORS: (u64, u64) = (256, 32 << 10);
 
+/// A merge takes this fraction of the cores.
+const MERGE_CORES_PART: usize = 4;
+
 /// Limits of an [`LsmStore`](super::LsmStore). All may change whenever a store is opened.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LsmOptions {
@@ -47,6 +50,9 @@ pub struct LsmOptions {
     pub unreadable_timeout: Duration,
     /// A table ends at this size, in bytes.
     pub most_table_bytes: u64,
+    /// A merge is divided among at most so many threads, each with at least so many bytes.
+    pub merge_threads: usize,
+    pub least_range_bytes: u64,
     /// The keys of ranges with fewer bytes are deleted one by one.
     pub least_drop_bytes: u64,
     /// Fewer dead bytes start no flush and no rewrite.
@@ -59,6 +65,7 @@ impl Default for LsmOptions {
     fn default() -> Self {
         let descriptors =
             getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / DESCRIPTORS_PART;
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
         Self {
             cache_bytes: 8 << 20,
             recent_bytes: 32 << 20,
@@ -72,6 +79,8 @@ impl Default for LsmOptions {
             check_every: Duration::from_hours(7 * 24),
             unreadable_timeout: Duration::from_secs(30),
             most_table_bytes: 64 << 20,
+            merge_threads: (cores / MERGE_CORES_PART).clamp(1, Self::MOST_MERGE_THREADS),
+            least_range_bytes: 8 << 20,
             least_drop_bytes: 128 << 10,
             least_garbage_bytes: 1 << 20,
             garbage_delay: Duration::from_secs(10),
@@ -89,6 +98,9 @@ pub(super) struct Shares {
 }
 
 impl LsmOptions {
+    /// More would only wait for the writers, which share one lock.
+    pub const MOST_MERGE_THREADS: usize = 8;
+
     /// Small limits for tests: writes reach tables after a few hundred items.
     #[cfg(any(test, feature = "testing"))]
     pub fn small() -> Self {
@@ -98,6 +110,8 @@ impl LsmOptions {
             recent_everything: true,
             least_memtable_bytes: 64 << 10,
             pending_keys: 16,
+            merge_threads: 3,
+            least_range_bytes: 1,
             least_drop_bytes: 256,
             ..Self::default()
         }

@@ -1,7 +1,7 @@
 //! Writes the entries of a flush or a merge to new tables, and paces that work.
 //!
 //! It yields the core to waiting threads. It syncs a table in small parts, and waits for each. So
-//! the disk has at most one part to write before a sync of the log.
+//! the disk has at most one part of each thread to write before a sync of the log.
 
 use std::fs::File;
 use std::io;

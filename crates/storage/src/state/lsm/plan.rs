@@ -1,7 +1,7 @@
 //! Chooses the next merge, as a pure function of the tables and the space.
 //!
 //! Each flush adds a sorted *run* to the first level. When there are enough, one merge writes them
-//! all into the next level, and rewrites that. Further levels pass their excess down table by table.
+//! all into the next level, and rewrites that. Further levels pass their excess down, a few tables at a time.
 //! A merge costs `1 + lower / upper` bytes for each byte that it brings down. So writes are cheap
 //! with many runs, and with levels that grow evenly from the first to the last.
 //!
@@ -15,11 +15,13 @@ use super::writer::STARVED_RUNS;
 
 /// The first level is merged at a number of runs between these.
 pub(super) const LEAST_DUE_RUNS: usize = 4;
-pub(super) const MOST_DUE_RUNS: usize = 16;
+const MOST_DUE_RUNS: usize = 16;
 /// The second level has at most this many times the size of the first.
 const FIRST_RATIO: u64 = 4;
 /// Beyond this ratio between further levels, the store adds a level.
 const MOST_RATIO: f64 = 8.0;
+/// What a byte costs at that ratio. The tables that go down are twice as dense as their level.
+const LEVEL_COST: f64 = 1.0 + MOST_RATIO / 2.0;
 /// The second level has at most this size, because one merge rewrites it.
 pub(super) const MOST_REWRITTEN_BYTES: u64 = 8 << 30;
 /// Small runs are joined instead, if going down would rewrite this many times their size.
@@ -27,6 +29,12 @@ const WASTEFUL_RATIO: u64 = 16;
 /// The second level has about this many tables, unless the last would then have more than many.
 const FEW_TABLES: u64 = 8;
 const MANY_TABLES: u64 = 512;
+/// So many adjacent tables go down together, but at most this fraction of their level. Their merge
+/// rewrites fewer bytes beyond its edges, and has work for several threads.
+const GROUP_TABLES: usize = 8;
+const GROUP_PART: usize = 8;
+/// One table goes alone if a group costs this many times as much for each byte.
+const DEAR_GROUP: f64 = 1.5;
 
 /// What the choice depends on. Sizes are in bytes.
 #[derive(Debug, Clone, Default)]
@@ -64,13 +72,13 @@ pub(super) enum Kind {
     Plain,
     /// The oldest runs of the first level become a level of their own.
     NewLevel,
-    /// A table overlaps nothing in the next level, and goes there as it is.
+    /// Tables overlap nothing in the next level, and go there as they are.
     Move,
     /// One table loses its garbage, or its damage.
     Rewrite,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub(super) struct Plan {
     pub(super) merge: Option<Merge>,
     /// The size of its new tables.
@@ -79,6 +87,18 @@ pub(super) struct Plan {
     pub(super) due_runs: usize,
     /// Whether it has that many, and no merge of them fits.
     pub(super) is_postponed: bool,
+    /// What the merge reads.
+    pub(super) bytes: u64,
+    /// How many runs of the first level it takes.
+    pub(super) first_runs: usize,
+    /// Its share of the work for so many new runs, if each level takes as long.
+    pub(super) paid_runs: f64,
+    /// What the second level has beyond its target, in runs.
+    pub(super) excess_runs: f64,
+    /// What the merge adds to that level, or takes from it.
+    pub(super) second_gain: f64,
+    /// The most that further levels should read to take its runs down.
+    pub(super) most_lower_bytes: u64,
 }
 
 fn bytes(tables: &[Extent<'_>]) -> u64 {
@@ -127,12 +147,47 @@ impl Shape<'_> {
                 .or(merge);
         }
         let second = targets.last().map_or(first, |it| first.max(*it));
+        let run_bytes = self.mean_run_bytes() as f64;
+        let work = merge.as_ref().filter(|it| it.kind != Kind::Move);
+        let parts = work.map_or(&[][..], |it| &it.parts);
+        let first_runs = parts.iter().filter(|it| it.0 >= self.levels).count();
+        let carried_runs = match parts {
+            [_, (run, at)] if first_runs == 0 => {
+                bytes(&self.runs[*run][at.clone()]) as f64 / run_bytes
+            }
+            _ => first_runs as f64,
+        };
+        let second_gain = match parts {
+            [(run, _), ..] if run + 1 == self.levels => carried_runs,
+            [_, (run, _)] if run + 1 == self.levels => -carried_runs,
+            _ => 0.0,
+        };
+        let excess = match sizes[..] {
+            [_, .., size] if !adds_level => {
+                size.saturating_sub(*targets.get(self.levels - 1).unwrap_or(&0))
+            }
+            _ => 0,
+        };
         Plan {
+            bytes: work.map_or(0, |it| self.size(it)),
             merge,
             table_bytes: (second / FEW_TABLES).max(last / MANY_TABLES),
             due_runs,
             is_postponed,
+            first_runs,
+            paid_runs: carried_runs / self.levels.max(1) as f64,
+            excess_runs: excess as f64 / run_bytes,
+            second_gain,
+            most_lower_bytes: (carried_runs * run_bytes * LEVEL_COST) as u64
+                * self.levels.saturating_sub(1) as u64,
         }
+    }
+
+    /// Never below the expected size, because a flush for garbage leaves a tiny run.
+    fn mean_run_bytes(&self) -> u64 {
+        let first = &self.runs[self.levels..];
+        let sum: u64 = first.iter().map(|it| bytes(it)).sum();
+        self.run_bytes().max(sum / first.len().max(1) as u64)
     }
 
     /// A memtable has overhead, and its tables are compressed.
@@ -195,23 +250,39 @@ impl Shape<'_> {
         choices.find(|it| self.is_possible(it)).or(pair)
     }
 
-    /// Takes the table down that overlaps the fewest bytes for its size.
     fn of_level(&self, level: usize) -> Option<Merge> {
-        let choices = self.runs[level].iter().enumerate().map(|(at, table)| {
-            let below = self.below(level, table.keys);
-            let kind = if below.1.is_empty() {
-                Kind::Move
-            } else {
-                Kind::Plain
+        let (cost, single) = self.cheapest(level, 1)?;
+        let count = (self.runs[level].len() / GROUP_PART).clamp(1, GROUP_TABLES);
+        let group = self.cheapest(level, count).filter(|(dearer, it)| {
+            *dearer <= cost * DEAR_GROUP
+                && (it.kind == Kind::Move || self.size(it) <= self.spare_bytes / 4)
+        });
+        Some(group.map_or(single, |it| it.1))
+    }
+
+    /// So many adjacent tables that overlap the fewest bytes for their size, with the cost of a byte.
+    fn cheapest(&self, level: usize, count: usize) -> Option<(f64, Merge)> {
+        let groups = self.runs[level].windows(count).enumerate();
+        let choices = groups.map(|(at, tables)| {
+            let keys = tables[0].keys.start.clone()..tables[count - 1].keys.end.clone();
+            let parts = vec![self.below(level, &keys), (level, at..at + count)];
+            if parts[0].1.is_empty() {
+                return (
+                    0.0,
+                    Merge {
+                        parts,
+                        kind: Kind::Move,
+                    },
+                );
+            }
+            let merge = Merge {
+                parts,
+                kind: Kind::Plain,
             };
-            let parts = vec![below, (level, at..at + 1)];
-            let merge = Merge { parts, kind };
-            (self.size(&merge) as f64 / table.bytes as f64, merge)
+            (self.size(&merge) as f64 / bytes(tables) as f64, merge)
         });
         let possible = choices.filter(|it| self.is_possible(&it.1));
-        possible
-            .min_by(|one, other| one.0.total_cmp(&other.0))
-            .map(|it| it.1)
+        possible.min_by(|one, other| one.0.total_cmp(&other.0))
     }
 
     /// The tables with these keys in the run below this one.

@@ -43,6 +43,8 @@ const TYPICAL_ENTRY_BYTES: u64 = 512;
 
 /// Writes add items until they fill this fraction of the cache.
 const WRITTEN_PART: u64 = 4;
+/// A look at its size locks all its parts, so writes take one only after this many bytes.
+const LOOK_BYTES: u64 = 1 << 20;
 
 /// With fewer, writes of other keys would often keep a read from filling the cache.
 const STRIPES: usize = 1024;
@@ -51,6 +53,8 @@ const STRIPES: usize = 1024;
 pub(super) struct Recent {
     kept: Cache<Bytes, Bytes, InBytes>,
     hits: AtomicU64,
+    /// Whether writes add items, and the bytes until they look again.
+    adding: Mutex<(bool, u64)>,
     /// Whether keys that are not items are cached too.
     everything: bool,
     /// The number of changes in each stripe.
@@ -73,6 +77,7 @@ impl Recent {
         Self {
             kept: Cache::with_weighter(entries, bytes, InBytes),
             hits: AtomicU64::default(),
+            adding: Mutex::default(),
             everything,
             stripes: (0..STRIPES).map(|_| Mutex::default()).collect(),
         }
@@ -141,12 +146,18 @@ impl Recent {
         if operations.is_empty() {
             return;
         }
-        let adds = self.kept.weight() < self.kept.capacity() / WRITTEN_PART;
+        let (adds, until_look) = &mut *self.adding.lock();
+        if *until_look == 0 {
+            let most = self.kept.capacity() / WRITTEN_PART;
+            (*adds, *until_look) = (self.kept.weight() < most, LOOK_BYTES.min(most / 4));
+        }
         for (key, value) in operations {
+            let weight = value.as_ref().map_or(0, |it| InBytes.weight(&key, it));
+            *until_look = until_look.saturating_sub(weight);
             let mut changes = self.stripe(&key).lock();
             *changes += 1;
             match value {
-                Some(value) if adds || self.has(&key) => self.kept.insert(key, value),
+                Some(value) if *adds || self.has(&key) => self.kept.insert(key, value),
                 Some(_) => {}
                 None => drop(self.kept.remove(&key)),
             }

@@ -74,7 +74,7 @@ impl Shared {
             .flat_map(|it| version.tree.tables_in(it))
             .any(|it| version.is_hidden(it))
         {
-            self.hurry();
+            self.hurry(&self.writer.lock(), false);
         }
         let mut drops = Drops::default();
         for keys in dropped {

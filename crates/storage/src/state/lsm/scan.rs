@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -28,6 +29,8 @@ pub(super) struct LsmView {
     version: Arc<Version>,
     seqno: SeqNo,
     reach: Reach,
+    /// The seeks of a cached view, until it is known that no plain one repeats them.
+    seeks: AtomicU64,
 }
 
 impl Drop for LsmView {
@@ -44,6 +47,7 @@ impl LsmView {
             version,
             seqno,
             reach,
+            seeks: AtomicU64::default(),
         }
     }
 
@@ -88,7 +92,11 @@ impl LsmView {
             long_step: shared.options.long_step,
             shared: Arc::clone(shared),
         });
-        shared.seeks.fetch_add(most_seeks, Relaxed);
+        let seeks = match self.reach {
+            Reach::Files => &shared.seeks,
+            Reach::Cache => &self.seeks,
+        };
+        seeks.fetch_add(most_seeks, Relaxed);
         scan
     }
 
@@ -115,6 +123,12 @@ impl StateView for LsmView {
 
     fn scan_back(&self, range: &KeyRange) -> Scan {
         self.scan_in(range, true)
+    }
+
+    fn was_enough(&self) {
+        self.shared
+            .seeks
+            .fetch_add(self.seeks.swap(0, Relaxed), Relaxed);
     }
 
     fn first_readable_key(&self, range: &KeyRange) -> Result<Option<Bytes>, StoreError> {

@@ -4,7 +4,7 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use super::compactor::Compactor;
-use super::writer::BULK_RUNS;
+use super::debt::{LEAST_RATE, SLOW_RUNS};
 use super::*;
 
 /// Bytes that compression can't shorten.
@@ -127,7 +127,7 @@ impl LsmStore {
     }
 
     pub(super) fn runs(&self) -> usize {
-        self.shared.writer.lock().runs
+        self.shared.writer.lock().debt.runs
     }
 }
 
@@ -246,7 +246,7 @@ fn tables_are_compressed_and_keys_that_were_read_ahead_are_cached() {
 fn writers_slow_down_while_merges_are_behind_and_bulk_writers_first() {
     let dir = tempfile::tempdir().unwrap();
     let store = LsmStore::stepped(dir.path(), &LsmOptions::default()).unwrap();
-    while store.runs() < BULK_RUNS {
+    while store.runs() < SLOW_RUNS / 4 * 3 {
         for (spare_bytes, is_behind) in [(0, store.runs() >= 6), (u64::MAX, false)] {
             store.set_spare_space(spare_bytes);
             assert_eq!(store.shared.writer.lock().is_behind(), is_behind);
@@ -257,10 +257,10 @@ fn writers_slow_down_while_merges_are_behind_and_bulk_writers_first() {
     store.wait_before_bulk(LEAST_RATE as usize / 10);
     assert!(begun.elapsed() >= Duration::from_millis(100));
     assert_eq!(store.activity().stalled, Duration::ZERO);
-    (0..9).for_each(|_| store.write_table(put("key", "value")));
+    (store.runs()..SLOW_RUNS + 7).for_each(|_| store.write_table(put("key", "value")));
     let begun = Instant::now();
     store
-        .write(put("key", vec![0; LEAST_RATE as usize / 10]))
+        .write(put("key", vec![0; LEAST_RATE as usize / 7]))
         .unwrap();
     store.write(put("key", "value")).unwrap();
     assert!(begun.elapsed() >= Duration::from_millis(90));
@@ -283,7 +283,11 @@ fn reads_and_writes_go_on_while_the_list_and_the_journal_are_synced() {
 #[test]
 fn long_keys_take_little_memory() {
     let dir = quick_dir();
-    let store = LsmStore::stepped(dir.path(), &stepped()).unwrap();
+    let options = LsmOptions {
+        least_range_bytes: LsmOptions::default().least_range_bytes,
+        ..stepped()
+    };
+    let store = LsmStore::stepped(dir.path(), &options).unwrap();
     for table in 0..4 {
         let mut batch = Batch::new();
         (0..1000).for_each(|key| batch.put(random_bytes(4 * key + table, 1000), "value"));

@@ -1,42 +1,28 @@
 //! Writes batches to the journal and, by way of [`pending`](super::pending), to the memtable. Holds
-//! writers back while the work in the background is behind.
-//!
-//! | runs in the first level | writes |
-//! |---|---|
-//! | from [`BULK_RUNS`] | bulk writes slow down |
-//! | from [`SLOW_RUNS`] | all are limited to a rate, which halves with each further run |
-//! | from [`MOST_RUNS`] | all wait |
-//!
-//! The first two numbers shrink with the spare space, because one merge must fit all runs.
-//!
-//! Writes also wait while one memtable is full and the other one is not flushed yet.
+//! writers back as the [debt](super::debt) demands, and while one memtable is full and the other one
+//! is not flushed yet.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::{MutexGuard, RwLockUpgradableReadGuard};
 
 use super::Shared;
+use super::debt::{Debt, LEAST_RATE, MOST_RUNS};
 use super::drops::Keys;
 use super::flush::Sealed;
 use super::format::Memtable;
 use super::journal::Journal;
-use super::plan::MOST_DUE_RUNS;
 use crate::state::{Activity, Batch, StoreError};
 
-pub(super) const BULK_RUNS: usize = MOST_DUE_RUNS + 4;
-const SLOW_RUNS: usize = BULK_RUNS + 2;
-const LEAST_SLOW_RUNS: usize = 8;
 /// With this many runs and a merge that does not fit on the disk, the store is starved.
 pub(super) const STARVED_RUNS: usize = 28;
-const MOST_RUNS: usize = 40;
-/// The rate at `SLOW_RUNS`, in bytes a second.
-const FIRST_RATE: u32 = 64 << 20;
-/// No writer gets slower than this, so that its progress shows.
-pub(super) const LEAST_RATE: u32 = 512 << 10;
-/// A writer may be this far ahead of its rate.
-const BURST: Duration = Duration::from_millis(2);
+/// Writers may be this far ahead of their rate, so that a small batch does not wait for a large one.
+const BURST: Duration = Duration::from_millis(50);
+/// A writer that is further ahead waits at least this long.
+const SHORTEST_WAIT: Duration = Duration::from_millis(2);
 
 /// One of so many deleted keys is a sample, and the writer keeps at most so many.
 const SAMPLE_EVERY: u64 = 16;
@@ -69,14 +55,12 @@ pub(super) struct Writer {
     pub(super) removed: Vec<Bytes>,
     /// Counts the changes of the list.
     pub(super) lists: u64,
-    /// The runs in the first level.
-    pub(super) runs: usize,
-    slow_runs: usize,
-    /// Whether a flush, or a merge, waits for free space.
+    pub(super) debt: Debt,
+    /// Whether a flush waits for free space.
     pub(super) flush_is_postponed: bool,
-    pub(super) merge_is_postponed: bool,
-    /// When the earlier batches have been paid for at the limited rate.
+    /// When the earlier batches have been paid for at the limited rate, and those of bulk writers.
     paid_at: Instant,
+    bulk_paid_at: Instant,
     /// Where the next slice of pending operations begins.
     cursor: Bytes,
     pub(super) activity: Activity,
@@ -96,11 +80,10 @@ impl Writer {
             removals,
             removed: Vec::new(),
             lists: 0,
-            runs: 0,
-            slow_runs: SLOW_RUNS,
+            debt: Debt::default(),
             flush_is_postponed: false,
-            merge_is_postponed: false,
             paid_at: Instant::now(),
+            bulk_paid_at: Instant::now(),
             cursor: Bytes::new(),
             activity: Activity::default(),
         }
@@ -123,31 +106,14 @@ impl Writer {
         (self.target, self.percent) = (0, 0);
     }
 
-    /// Slows writers down before the runs take more than a quarter of this many memtables.
-    pub(super) fn fit_runs(&mut self, spare_memtables: u64) {
-        let runs = usize::try_from(spare_memtables / 4).unwrap_or(usize::MAX);
-        self.slow_runs = runs.clamp(LEAST_SLOW_RUNS, SLOW_RUNS);
-    }
-
-    /// Whether all writers will soon slow down.
-    pub(super) fn has_many_runs(&self) -> bool {
-        self.runs + (SLOW_RUNS - BULK_RUNS) >= self.slow_runs
-    }
-
     /// Whether writers that can wait should.
     pub(super) fn is_behind(&self) -> bool {
-        self.has_many_runs() || self.sealed_bytes > 0 && self.bytes > self.limit / 2
+        self.debt.is_high() || self.sealed_bytes > 0 && self.bytes > self.limit / 2
     }
 
     pub(super) fn is_starved(&self) -> bool {
-        self.merge_is_postponed && self.runs >= STARVED_RUNS
+        self.debt.is_postponed && self.debt.runs >= STARVED_RUNS
             || self.flush_is_postponed && self.bytes > self.limit / 2
-    }
-
-    /// The limit in bytes a second. It can't help a merge that waits for space, but deletions can.
-    fn rate(&self) -> Option<u32> {
-        let beyond = self.runs.checked_sub(self.slow_runs)?;
-        (!self.merge_is_postponed).then_some((FIRST_RATE >> beyond.min(31)).max(LEAST_RATE))
     }
 }
 
@@ -156,8 +122,25 @@ impl Shared {
         if batches.iter().all(Batch::is_empty) {
             return self.failure.check();
         }
-        let bytes: u64 = batches.iter().map(|it| it.bytes() as u64).sum();
-        self.append(&mut *self.admit(bytes)?, &[], batches)
+        let memory = |it: &Batch| it.bytes() as u64 + it.len() as u64 * OPERATION_BYTES;
+        let bytes = batches.iter().map(memory).sum();
+        let mut writer = self.admit(bytes)?;
+        self.added_bytes.fetch_add(bytes, Relaxed);
+        self.append(&mut writer, &[], batches)
+    }
+
+    pub(super) fn wait_before_bulk(&self, bytes: usize) {
+        self.has_bulk_writer.store(true, Relaxed);
+        let time_at = |rate: f64| Duration::from_secs_f64(bytes as f64 / rate);
+        let (mut writer, now) = (self.writer.lock(), Instant::now());
+        let latest = now + time_at(LEAST_RATE.into());
+        if let Some(rate) = writer.debt.bulk_rate() {
+            let turn = writer.bulk_paid_at.clamp(now, latest);
+            writer.bulk_paid_at = writer.bulk_paid_at.max(turn + time_at(rate));
+            MutexGuard::unlocked(&mut writer, || std::thread::sleep(turn - now));
+        }
+        self.changed
+            .wait_while_until(&mut writer, |it| it.is_behind(), latest);
     }
 
     /// Writes drops, and batches that they don't hide, under one sequence number.
@@ -215,7 +198,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Waits until a batch of this size may be written.
+    /// Waits until batches that take this much of the memtable may be written.
     fn admit(&self, bytes: u64) -> Result<MutexGuard<'_, Writer>, StoreError> {
         let mut writer = self.writer.lock();
         loop {
@@ -226,16 +209,15 @@ impl Shared {
             } else {
                 0
             };
-            let is_full = writer.bytes >= writer.limit + grace || writer.runs >= MOST_RUNS;
-            if !is_full && writer.rate().is_none() {
+            let is_full = writer.bytes >= writer.limit + grace || writer.debt.runs >= MOST_RUNS;
+            let rate = writer.debt.rate();
+            if !is_full && rate.is_none() {
                 return Ok(writer);
             }
             let now = Instant::now();
-            if let Some(rate) = writer
-                .rate()
-                .filter(|_| !is_full && writer.paid_at <= now + BURST)
-            {
-                let cost = Duration::from_secs_f64(bytes as f64 / f64::from(rate));
+            let ahead = writer.paid_at.saturating_duration_since(now + BURST);
+            if let Some(rate) = rate.filter(|_| !is_full && ahead.is_zero()) {
+                let cost = Duration::from_secs_f64(bytes as f64 / rate);
                 writer.paid_at = writer.paid_at.max(now) + cost;
                 return Ok(writer);
             }
@@ -243,7 +225,7 @@ impl Shared {
             let until = if is_full {
                 now + super::LOOK_EVERY
             } else {
-                writer.paid_at
+                now + ahead.max(SHORTEST_WAIT)
             };
             self.changed.wait_until(&mut writer, until);
             writer.activity.stalled += now.elapsed();

@@ -85,7 +85,7 @@ fn a_merge_that_is_stopped_leaves_no_files_and_begins_again() {
     let merge = Compactor::default().plan(&store.shared).merge;
     disk.leave(KEPT + MIB);
     assert!(matches!(
-        store.shared.merge(merge.clone(), MIB),
+        store.shared.merge(merge.clone(), MIB, &Pace::default()),
         Err(Stop::NoRoom)
     ));
     store.settle();
@@ -94,8 +94,9 @@ fn a_merge_that_is_stopped_leaves_no_files_and_begins_again() {
 
     disk.leave(KEPT + 5 * MIB);
     store.drop_ranges(&[vec![0]..vec![KEYS / 4 * 3]]).unwrap();
+    store.set_spare_space(0);
     assert!(matches!(
-        store.shared.merge(merge, MIB),
+        store.shared.merge(merge, MIB, &Pace::default()),
         Err(Stop::Interrupted)
     ));
     store.settle();
@@ -237,10 +238,81 @@ fn runs_are_merged_early_once_scans_have_paid_for_it() {
 }
 
 #[test]
-fn only_urgent_work_ends_the_pause_after_a_stopped_merge() {
+fn only_waiting_work_ends_the_pause_after_a_stopped_merge() {
     let disk = Disk::new();
     let shared = &disk.store.shared;
     assert!(shared.pause_merges().timed_out());
-    shared.hurry();
+    shared.hurry(&shared.writer.lock(), false);
     assert!(!shared.pause_merges().timed_out());
+}
+
+#[test]
+fn a_merge_rests_only_while_it_is_ahead_and_nothing_waits_but_it_is_never_stopped_for_that() {
+    let events: [fn(&Disk); 7] = [
+        |it| {
+            it.store
+                .write(put("key", vec![0; MIB as usize / 4]))
+                .unwrap()
+        },
+        |it| it.store.write(table(4)).unwrap(),
+        |it| {
+            it.store
+                .drop_ranges(&[vec![0]..vec![KEYS / 4 * 3]])
+                .unwrap()
+        },
+        |it| it.store.wait_before_bulk(1),
+        |it| it.store.set_spare_space(0),
+        |it| (0..4).for_each(|_| it.store.write_table(put("key", "small"))),
+        |it| {
+            it.change(8, None);
+            it.store.flush();
+        },
+    ];
+    for (number, event) in events.into_iter().enumerate() {
+        let (disk, mut compactor) = (Disk::new(), Compactor::default());
+        let shared = &*disk.store.shared;
+        let merge = compactor.plan(shared).merge;
+        let pace = compactor.pace(shared, MIB);
+        event(&disk);
+        assert_eq!(pace.may_rest(shared, 0.5), number == 0, "{number}");
+        shared.merge(merge, MIB, &pace).unwrap();
+    }
+}
+
+#[test]
+fn the_seeks_of_a_cached_view_count_only_if_no_other_view_repeats_them() {
+    let Disk { store, .. } = &Disk::new();
+    for (is_enough, seeks) in [(false, 0), (true, 4)] {
+        let view = store.cached_view().unwrap();
+        drop(view.scan(&everything()));
+        if is_enough {
+            view.was_enough();
+        }
+        drop(view);
+        assert_eq!(store.shared.seeks.load(Relaxed), seeks);
+    }
+}
+
+#[test]
+fn surveys_hurry_on_a_slow_disk_only_after_a_removal_or_with_short_space() {
+    let disk = Disk::new();
+    let (tree, rest) = (
+        &disk.store.shared.views.version().tree,
+        Duration::from_secs(8),
+    );
+    for (removed, is_short, seconds) in [
+        (None, false, 30),
+        (None, true, 1),
+        (Some(vec![1, 1].into()), false, 1),
+    ] {
+        let mut garbage = Garbage::default();
+        garbage.follow(tree, removed.as_slice());
+        let budget = Budget {
+            is_short,
+            room: 0,
+            least_gain: 0,
+            rest,
+        };
+        assert_eq!(garbage.longest_pause(budget).as_secs(), seconds);
+    }
 }

@@ -150,7 +150,10 @@ fn neither_a_merge_nor_a_repair_believes_a_stale_block_in_an_older_table() {
     let tree = Arc::clone(&store.shared.views.version().tree);
     let (old, new) = (&tree.runs[0][1], &tree.runs[1][0]);
     copy_blocks(old, new);
-    assert!(new.scan().any(|it| it.is_err()));
+    let first_range = new.keys.start.clone()..new.sections().next().unwrap().0.clone();
+    for keys in [&first_range, &new.keys] {
+        assert!(new.scan(keys).any(|it| it.is_err()));
+    }
     assert!(store.shared.examine_suspects());
     store.settle();
     assert!(matches!(store.get(b"b"), Err(StoreError::Damaged(_))));
@@ -178,5 +181,6 @@ fn a_careless_start_is_noticed() {
     assert!(is_noticed(Mutant("StartRemovesFirst"), outdated));
     let stale = neither_a_merge_nor_a_repair_believes_a_stale_block_in_an_older_table;
     assert!(is_noticed(Mutant("MergeIgnoresChecksum"), stale));
+    assert!(is_noticed(Mutant("RangeIgnoresChecksum"), stale));
     assert!(is_noticed(Mutant("RepairTrustsScan"), stale));
 }

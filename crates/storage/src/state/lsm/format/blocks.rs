@@ -204,6 +204,22 @@ impl Blocks {
         Ok(())
     }
 
+    /// The last key of each part of the index.
+    pub(super) fn section_ends(&self) -> impl ExactSizeIterator<Item = &Bytes> {
+        self.index.iter().map(|it| &it.last_key)
+    }
+
+    /// The first block that may have a key: where it starts, and its last key. Bypasses the cache.
+    pub(super) fn find(&self, key: &[u8]) -> Result<(u64, Bytes)> {
+        let part = self
+            .index
+            .get(position(&self.index, key))
+            .ok_or_else(misplaced)?;
+        let part = IndexBlock::new(self.read(part, BlockType::Index)?);
+        let place = places(&part, key).next().ok_or_else(misplaced)?;
+        Ok((*place.handle.offset(), place.last_key))
+    }
+
     /// The next read opens the file again.
     pub(super) fn close_file(&self) {
         self.caches.descriptors.remove_for_table(&self.id);

@@ -298,10 +298,21 @@ impl Table {
         self.entries(keys, false, Reach::Files)
     }
 
-    /// All entries, by a [`Walk`] that ends with an error unless the file has its checksum. Otherwise
-    /// a merge would give wrong entries a new, right checksum.
-    pub(crate) fn scan(&self) -> Entries<'_> {
-        self.walk(Some(self.listed.checksum).filter(|_| !mutant!(MergeIgnoresChecksum)))
+    /// The entries of a range that overlaps the table, by a [`Walk`]. If the range has the table's
+    /// first key, they end with an error unless the whole file has its checksum. Otherwise a merge
+    /// would give wrong entries a new, right checksum.
+    pub(crate) fn scan(&self, keys: &Keys) -> Entries<'_> {
+        self.walk(
+            keys,
+            Some(self.listed.checksum).filter(|_| !mutant!(MergeIgnoresChecksum)),
+        )
+    }
+
+    /// Parts with about equally many blocks: the last key of each, and an estimate of its bytes.
+    pub(crate) fn sections(&self) -> impl Iterator<Item = (&Bytes, u64)> {
+        let ends = self.blocks.section_ends();
+        let bytes = self.bytes / ends.len().max(1) as u64;
+        ends.map(move |it| (it, bytes))
     }
 
     /// All entries of a table whose index is damaged, if a first [`Walk`] finds them complete. An
@@ -312,16 +323,16 @@ impl Table {
             read => Ok(read.is_ok()),
         };
         let trial = || {
-            self.walk(None)
+            self.walk(&self.keys, None)
                 .try_for_each(|it| it.map(|_| stint::give_way()))
         };
         let is_needed = !is_intact(self.blocks(|_, _| {}))? || mutant!(RepairTrustsScan);
-        Ok((is_needed && is_intact(trial())?).then(|| self.walk(None)))
+        Ok((is_needed && is_intact(trial())?).then(|| self.walk(&self.keys, None)))
     }
 
     /// It ends after its first error.
-    fn walk(&self, checksum: Option<u128>) -> Entries<'_> {
-        let mut walk = match self.read(|| Walk::new(self, checksum)) {
+    fn walk(&self, keys: &Keys, checksum: Option<u128>) -> Entries<'_> {
+        let mut walk = match self.read(|| Walk::new(self, keys, checksum)) {
             Ok(walk) => Some(walk),
             Err(error) => return Box::new(std::iter::once(Err(error))),
         };

@@ -125,12 +125,16 @@ fn levels_come_and_go_with_the_size_and_a_fuller_one_goes_first() {
 }
 
 #[test]
-fn a_store_of_a_terabyte_takes_the_table_with_the_least_overlap() {
+fn a_store_of_a_terabyte_takes_the_tables_with_the_least_overlap() {
     let levels = [1000 * GIB, 250 * GIB, 30 * GIB, GIB];
-    let light = plan(&levels, &[], |it| it.runs[0][401].bytes = 1)
-        .merge
-        .unwrap();
-    assert_eq!(light.parts, [(0, 400..404), (1, 100..101)]);
+    let light = |room| {
+        let plan = plan(&levels, &[], |it| {
+            (it.runs[0][401].bytes, it.runs[0][430].bytes, it.room) = (1, MIB, room);
+        });
+        plan.merge.unwrap().parts
+    };
+    assert_eq!(light(u64::MAX), [(0, 400..432), (1, 100..108)]);
+    assert_eq!(light(GIB), [(0, 400..404), (1, 100..101)]);
     let free = plan(&levels, &[], |it| drop(it.runs[0].drain(40..44)))
         .merge
         .unwrap();

@@ -3,6 +3,7 @@ use std::ops::Bound::{self, Included, Unbounded};
 use model::{Key, Partition, ShardId};
 use tempfile::TempDir;
 
+use super::super::pacing::Pace;
 use super::*;
 use crate::keys::Ordered;
 use crate::state::lsm::plan::{Kind, Merge};
@@ -32,7 +33,10 @@ fn prepare(ordered: &Ordered, sort: &Bytes) -> (LsmStore, TempDir) {
             kind: Kind::NewLevel,
             ..Merge::rewrite(run, 0)
         };
-        let merged = store.shared.write_merge(merge, u64::MAX).unwrap();
+        let merged = store
+            .shared
+            .write_merge(merge, u64::MAX, &Pace::default())
+            .unwrap();
         store.shared.install_merge(merged).unwrap();
     }
     drop(store);
