@@ -654,7 +654,7 @@ mod tests {
         let (release, disk) = std::sync::mpsc::channel();
         store.during_next_get(move || {
             disk.recv_timeout(std::time::Duration::from_secs(20))
-                .unwrap()
+                .unwrap();
         });
         tokio::spawn(async move { intake.take(gets(2 * reads::GROUP as u64)).await });
         for number in 0..2 * reads::GROUP {

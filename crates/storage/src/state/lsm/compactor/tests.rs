@@ -252,13 +252,13 @@ fn a_merge_rests_only_while_it_is_ahead_and_nothing_waits_but_it_is_never_stoppe
         |it| {
             it.store
                 .write(put("key", vec![0; MIB as usize / 4]))
-                .unwrap()
+                .unwrap();
         },
         |it| it.store.write(table(4)).unwrap(),
         |it| {
             it.store
                 .drop_ranges(&[vec![0]..vec![KEYS / 4 * 3]])
-                .unwrap()
+                .unwrap();
         },
         |it| it.store.wait_before_bulk(1),
         |it| it.store.set_spare_space(0),
