@@ -168,6 +168,9 @@ impl Compactor {
         let worked = begun.elapsed().saturating_sub(pace.into_rests());
         if !merge {
             shared.writer.lock().debt.end(&plan);
+            if plan.first_runs > 0 {
+                self.seeks = 0;
+            }
         }
         self.rewrites_until = Some(Instant::now() + worked / REWRITE_PART);
         Ok(removal || rewrite || merge)

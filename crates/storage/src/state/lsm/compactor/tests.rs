@@ -316,3 +316,12 @@ fn surveys_hurry_on_a_slow_disk_only_after_a_removal_or_with_short_space() {
         assert_eq!(garbage.longest_pause(budget).as_secs(), seconds);
     }
 }
+
+#[test]
+fn seeks_pay_for_only_one_merge() {
+    let (disk, mut compactor) = (Disk::new(), Compactor::default());
+    disk.store.shared.seeks.store(MIB, Relaxed);
+    compactor.round(&disk.store.shared).unwrap();
+    (0..4).for_each(|number| disk.store.write_table(table(number)));
+    assert!(!compactor.do_scans_suffer(&disk.store.shared));
+}
