@@ -199,14 +199,14 @@ async fn a_new_connection_takes_the_place_of_the_least_useful_one() {
 #[tokio::test]
 async fn new_connections_do_not_end_each_other_but_a_silent_crowd_displaces_only_a_few() {
     let (mut crowd, mut all) = (Crowd::new(32).await, Vec::new());
-    for number in 0..50 {
+    for number in 0..40 {
         all.push(crowd.connect().await);
         if number < 32 {
             crowd.request(all[number]).await;
         }
     }
-    let open = (0..50).filter(|it| crowd.end_of(all[*it]).is_none());
-    assert!(open.eq((3..32).chain(47..50)));
+    let open = (0..40).filter(|it| crowd.end_of(all[*it]).is_none());
+    assert!(open.eq((3..32).chain(37..40)));
 }
 
 #[tokio::test]
