@@ -70,30 +70,34 @@ async fn nodes_whose_disks_refused_writes_open_their_stores_again() {
 #[tokio::test(flavor = "multi_thread")]
 async fn items_survive_a_divided_compaction_and_a_kill() {
     let mut cluster = ClusterOptions::new(0, 1).prepare().await;
-    cluster.add_node(&["--cache-memory=16MiB"]);
-    cluster.nodes[0].set_variable("MINIDYNAMO_MERGE_THREADS", "3");
+    for node in 0..3 {
+        cluster.add_node(&["--cache-memory=16MiB"]);
+        cluster.nodes[node].set_variable("MINIDYNAMO_MERGE_THREADS", "3");
+    }
     cluster.start_all().await;
-    cluster.tables(0).create("people", 1, 1).await.unwrap();
+    cluster.tables(0).create("people", 1, 3).await.unwrap();
     let (kv, value) = (cluster.kv(0), |item: u32| {
         format!("{item:10}").repeat(30_000)
     });
-    // Five memtables.
-    let items = 0..280;
+    // At least four memtables.
+    let items = 0..340;
     for item in items.clone() {
         kv.put("people", item.to_string(), value(item))
             .await
             .unwrap();
     }
-    eventually("a merge is divided", Duration::from_mins(1), || async {
-        let metrics = metrics_of(&cluster.nodes[0]).await;
-        metrics
-            .contains("minidynamo_divided_compactions_total 1")
-            .then_some(())
-            .ok_or(metrics)
-    })
-    .await;
-    cluster.nodes[0].kill();
-    cluster.nodes[0].start().await;
+    for node in &mut cluster.nodes {
+        eventually("a merge is divided", Duration::from_mins(1), || async {
+            let metrics = metrics_of(node).await;
+            let is_counted =
+                |it: &str| it.starts_with("minidynamo_divided_") && !it.ends_with(" 0");
+            let is_divided = metrics.lines().any(is_counted);
+            is_divided.then_some(()).ok_or(metrics)
+        })
+        .await;
+        node.kill();
+        node.start().await;
+    }
     for item in items {
         assert!(
             kv.get("people", item.to_string()).await.unwrap() == Some(value(item)),
