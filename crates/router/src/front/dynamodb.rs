@@ -125,9 +125,9 @@ impl Service {
             .since(deadline - server::TIMEOUT)
             .secure(peer.is_encrypted());
         let region = Region::of_request(&head.headers, head.uri.query().unwrap_or_default());
-        let traffic = self.controls.as_ref().map(|it| &it.traffic);
+        let controls = self.controls.as_ref();
         let attempt =
-            traffic.map(|it| it.attempt(&self.database, operation, (&request, body), region));
+            controls.map(|it| it.attempt(&self.database, operation, (&request, body), region));
         let context = Context {
             operation,
             call: Call {

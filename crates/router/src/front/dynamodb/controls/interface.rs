@@ -221,7 +221,6 @@ impl Controls {
                     (Control::Hold, what) => state.hold(what).await?,
                     (_, what) => state.release(what).await?,
                 }
-                traffic.note_hold(state.holds_indexes());
             }
             Control::Settle => {
                 let timeout = members.seconds("timeout", MAX_SETTLE_SECONDS)?;

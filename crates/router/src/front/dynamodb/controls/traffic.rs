@@ -58,7 +58,6 @@ struct Memory {
     test: Option<String>,
     report: Report,
     provoked_errors: u64,
-    holds_indexes: bool,
     rules: Rules,
     rough: Option<Rough>,
     buckets: Option<Buckets>,
@@ -74,7 +73,6 @@ impl Memory {
             test: None,
             report: Report::default(),
             provoked_errors: 0,
-            holds_indexes: false,
             rules: Rules::default(),
             rough,
             buckets: throttle.then(Buckets::default),
@@ -159,10 +157,6 @@ impl Traffic {
     /// The indexes have the writes so far.
     pub(super) fn note_indexed(&self) {
         self.memory.lock().images.note_indexed();
-    }
-
-    pub(super) fn note_hold(&self, holds_indexes: bool) {
-        self.memory.lock().holds_indexes = holds_indexes;
     }
 
     pub(super) fn report(&self) -> Vec<String> {

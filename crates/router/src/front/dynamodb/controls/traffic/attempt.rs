@@ -26,6 +26,7 @@ use crate::core::database::Database;
 use crate::core::database::call::{Call, Caller};
 use crate::core::database::gate::OpenTable;
 use crate::core::metrics::Kind;
+use crate::front::dynamodb::controls::Controls;
 use crate::front::dynamodb::error::Failure;
 use crate::front::dynamodb::stream::some_at_a_time;
 
@@ -34,6 +35,7 @@ mod tables;
 
 pub(crate) struct Attempt<'a> {
     traffic: &'a Traffic,
+    holds_indexes: bool,
     database: &'a Database,
     operation: OperationName,
     request: &'a Json<'a>,
@@ -108,7 +110,7 @@ impl Ending {
     }
 }
 
-impl Traffic {
+impl Controls {
     pub(crate) fn attempt<'a>(
         &'a self,
         database: &'a Database,
@@ -117,7 +119,8 @@ impl Traffic {
         region: Region<'a>,
     ) -> Box<Attempt<'a>> {
         Box::new(Attempt {
-            traffic: self,
+            traffic: &self.traffic,
+            holds_indexes: self.state.holds_indexes(),
             database,
             operation,
             request,
@@ -168,7 +171,7 @@ impl Attempt<'_> {
         }
         plan.refusal.clone().map_or(Ok(()), Err)?;
         if let Some(read) = parts.first().filter(|it| it.resource().index.is_some()) {
-            if memory.holds_indexes {
+            if self.holds_indexes {
                 plan.tell(Cause::Hold, Event::Held);
             } else if let Some(rough) = &memory.rough
                 && let Some(cause) = rough.cause(Effect::IndexLag)
