@@ -78,7 +78,19 @@ async fn definition(args: &Args, context: &Context) -> Result<Option<Value>, Fai
         return Ok(None);
     };
     let client = context.client.with_timeout(timeout);
-    read_definition(&client, &args.name).await.map(Some)
+    let mut definition = read_definition(&client, &args.name).await?;
+    match super::pages::tags(&client, &definition["Table"]["TableArn"]).await {
+        Ok(tags) => definition["Tags"] = tags.into(),
+        // A policy may allow the description, but not the tags.
+        Err(failure) if io::stderr().is_terminal() => {
+            output::remark(&format!(
+                "warning: can't read the tags: {}",
+                failure.message
+            ));
+        }
+        Err(_) => {}
+    }
+    Ok(Some(definition))
 }
 
 /// The responses to `DescribeTable` and `DescribeTimeToLive` in one.

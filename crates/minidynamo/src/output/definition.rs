@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-/// One line for each part. `definition` has the members of the responses to `DescribeTable` and
-/// `DescribeTimeToLive`.
+/// One line for each part. `definition` has the members of the responses to `DescribeTable`,
+/// `DescribeTimeToLive` and perhaps `ListTagsOfResource`.
 pub(crate) fn text(definition: &Value) -> String {
     let (table, expiry) = (&definition["Table"], &definition["TimeToLiveDescription"]);
     let mut lines = vec![line("key", &key(table, table))];
@@ -33,6 +33,9 @@ pub(crate) fn text(definition: &Value) -> String {
             "off"
         },
     ));
+    lines.extend(list(&table["Replicas"]).map(|it| line("replica", word(&it["RegionName"]))));
+    let tag = |it: &Value| format!("{}={}", word(&it["Key"]), word(&it["Value"]));
+    lines.extend(list(&definition["Tags"]).map(|it| line("tag", &tag(it))));
     lines.concat()
 }
 
@@ -143,7 +146,9 @@ mod tests {
                     "Projection": { "ProjectionType": "ALL" },
                 }],
                 "StreamSpecification": { "StreamEnabled": true, "StreamViewType": "NEW_IMAGE" },
+                "Replicas": [{ "RegionName": "eu-west-1" }],
             },
+            "Tags": [{ "Key": "team", "Value": "shop" }],
             "TimeToLiveDescription": { "TimeToLiveStatus": "ENABLED", "AttributeName": "until" },
         });
         assert_eq!(
@@ -155,6 +160,8 @@ vector index  similar: vector v[3] by COSINE, filter at:N; has all attributes
 stream        NEW_IMAGE
 expiry        by attribute until
 protection    off
+replica       eu-west-1
+tag           team=shop
 "
         );
     }
