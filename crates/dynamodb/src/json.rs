@@ -147,7 +147,13 @@ fn unreadable(error: &serde_json::Error) -> Error {
     if reason.starts_with("recursion limit exceeded") {
         return Error::update_failed(items::UpdateError::TooDeep);
     }
-    let message = format!("The body is not valid JSON: {reason}");
+    // Both of its errors for half a surrogate pair have these words.
+    let advice = if reason.contains("hex escape") {
+        ". A string has a lone surrogate, such as half an emoji. Cut strings between characters"
+    } else {
+        ""
+    };
+    let message = format!("The body is not valid JSON: {reason}{advice}");
     Error::new(Exception::MalformedJson, message)
 }
 
@@ -358,6 +364,14 @@ mod tests {
         let error = Json::parse(b"{").unwrap_err();
         assert_eq!(error.exception, Exception::MalformedJson);
         assert!(error.message.contains("line 1"), "{error}");
+    }
+
+    #[test]
+    fn a_lone_surrogate_is_named() {
+        for text in [r"\ud83c", r"\udf89", r"\ud83c\n", r"\ud83c\ud83c"] {
+            let error = Json::parse(format!(r#"{{"a":"{text}"}}"#).as_bytes()).unwrap_err();
+            assert!(error.message.contains("lone surrogate"), "{error}");
+        }
     }
 
     #[test]

@@ -121,11 +121,10 @@ fn columns(
     let cells: Vec<_> = cells.collect::<Result<_, _>>().map_err(|_| NO_UTF_8)?;
     // A single name like `volume (L)` is only a name.
     let is_key = |cell: &str| schema.keys.iter().any(|it| it.0 == cell);
-    let has_types = cells
-        .iter()
-        .all(|cell| with_type(cell).is_some() && !is_key(cell));
+    let mut headings = cells.iter().filter(|cell| !cell.is_empty());
+    let untyped = headings.find(|cell| with_type(cell).is_none() || is_key(cell));
     for cell in &cells {
-        let declared = with_type(cell).filter(|_| has_types);
+        let declared = with_type(cell).filter(|_| untyped.is_none());
         let name = declared.map_or(*cell, |it| it.0);
         if !names.insert(name) && !name.is_empty() {
             return Err(format!("two columns are named {}", quoted(name)));
@@ -137,6 +136,15 @@ fn columns(
     }
     for (needed, by) in [(&schema.keys[..], "the table's key"), (types, "--types")] {
         if let Some((name, _)) = needed.iter().find(|it| !names.contains(it.0.as_str())) {
+            let mut declared = cells.iter().filter_map(|cell| with_type(cell));
+            if let Some(cell) = untyped
+                && declared.any(|it| it.0 == name.as_str())
+            {
+                let cell = quoted(cell);
+                return Err(format!(
+                    "column {cell} has no type: give one to all columns, or to none"
+                ));
+            }
             let name = quoted(name);
             let found: Vec<_> = cells.iter().take(10).map(|it| quoted(it)).collect();
             let more = if cells.len() > found.len() {
