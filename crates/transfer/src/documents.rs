@@ -86,7 +86,7 @@ fn document(scanner: &mut Scanner<'_>, to: &mut Receiver<'_>, depth: usize) -> R
             to.define(line, definition.map_err(|text| Problem::at(line, text))?)?;
         }
         Shape::Model if length > scanner::MAX_VALUE_BYTES => {
-            return Err(Problem::at(line, "the model is larger than 16 MiB"));
+            return Err(Problem::at(line, "the model is larger than 32 MiB"));
         }
         Shape::Model => model(line, scanner.value(length)?, to)?,
         Shape::Template(origin) => {
@@ -125,7 +125,7 @@ fn wrapped_item(
     };
     // Only the later requests tell whether a wanted table replaces this name, or selects another.
     if to.selection.may_rename(&table) {
-        let requests = json::values(scanner.look_ahead(scanner::MAX_VALUE_BYTES)?);
+        let requests = json::values(scanner.look_ahead(scanner::LOOK_AHEAD_BYTES)?);
         let names: BTreeSet<_> = requests.filter_map(shape::table_of_put).collect();
         to.selection.announce(names);
     }

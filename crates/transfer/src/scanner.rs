@@ -6,8 +6,10 @@ use crate::error::Problem;
 use crate::json;
 use crate::text::{BOM, Bytes};
 
-/// The longest value that is held as a whole.
-pub(crate) const MAX_VALUE_BYTES: usize = 16 << 20;
+/// The longest value that is held as a whole. The JSON of any item fits.
+pub(crate) const MAX_VALUE_BYTES: usize = 32 << 20;
+/// How far ahead the tables of requests are looked up.
+pub(crate) const LOOK_AHEAD_BYTES: usize = 16 << 20;
 const READ_BYTES: usize = 64 << 10;
 
 pub(crate) struct Scanner<'a> {
@@ -169,7 +171,7 @@ impl<'a> Scanner<'a> {
                 let column = error.column();
                 format!("this is no JSON: {reason} at line {line}, column {column}")
             }
-            _ if length > MAX_VALUE_BYTES => "an item has more than 16 MiB of JSON".to_owned(),
+            _ if length > MAX_VALUE_BYTES => "an item has more than 32 MiB of JSON".to_owned(),
             _ if text.len() < length => {
                 let line = self.line + newlines(text.as_bytes());
                 return Err(Problem::at(line, NO_UTF_8));

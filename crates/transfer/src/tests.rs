@@ -124,7 +124,7 @@ fn the_encoding_makes_no_difference() {
 fn what_looks_like_another_form_may_be_an_item_and_errors_name_the_line() {
     let model = r#"{"ModelName":"m","DataModel":[{"TableName":"m",
         "TableFacets":[{"TableData":[BOB]}],"TableData":[ADA]}]}"#;
-    let long = format!("{{\"id\":\"{}", "x".repeat(17 << 20));
+    let long = format!("{{\"id\":\"{}", "x".repeat(33 << 20));
     for (text, expected) in [
         (
             r#"{"Items":[1],"id":"a"}"#,
@@ -196,7 +196,7 @@ fn what_looks_like_another_form_may_be_an_item_and_errors_name_the_line() {
             "{\"Table\":{\"TableName\":\"a\",KEYS}}{\"TableName\":\"b\",KEYS}",
             "several tables",
         ),
-        (&long, "16 MiB"),
+        (&long, "32 MiB"),
     ] {
         let found = read(text, &into("t"));
         assert!(found.contains(&fill(expected)), "{expected}: {found}");
@@ -275,6 +275,8 @@ fn csv_has_any_delimiter_and_the_given_types() {
             Kind::S,
             r#""m":{"NS":["1","2"]}"#,
         ),
+        ("id (S),n (S),\na,b,", Kind::S, r#""n":{"S":"b"}"#),
+        ("id (S),n\na,b", Kind::S, "column `n` has no type"),
         ("id;n;m (L)\na;b;1", Kind::S, r#""m (L)":{"S":"1"}"#),
         ("id (S);n (S)\nid (S);n (S)", Kind::S, "the row repeats"),
     ] {

@@ -63,6 +63,7 @@ async fn put(
         request.extend([comma, r#"{"PutRequest":{"Item":"#, item.json.as_str(), "}}"]);
     }
     request.push_str("]}}");
+    request = dynamodb::item_file::with_exponents(request.as_bytes()).unwrap_or(request);
     let (mut pause, mut was_unknown) = (PAUSE.0, false);
     loop {
         match client.dynamodb("BatchWriteItem", &request).await {

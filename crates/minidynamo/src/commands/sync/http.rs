@@ -233,6 +233,7 @@ impl Server for Http {
     }
 
     async fn call(&self, operation: &'static str, request: Bytes) -> Result<Bytes, Fault> {
+        let request = dynamodb::item_file::with_exponents(&request).map_or(request, Bytes::from);
         // A write's lease could end while it waits for keys, or tries one address after the other.
         let (keys, mut others) = if LEASED_OPERATIONS.contains(&operation) {
             let renewing = || Fault::Unsent("its keys are being renewed".to_owned());

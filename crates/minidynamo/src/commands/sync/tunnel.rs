@@ -25,6 +25,7 @@ impl fmt::Display for Tunnel {
 #[async_trait]
 impl Server for Tunnel {
     async fn call(&self, operation: &'static str, request: Bytes) -> Result<Bytes, Fault> {
+        let request = dynamodb::item_file::with_exponents(&request).map_or(request, Bytes::from);
         check_size(operation, request.len())?;
         let answer = self.0.dynamodb_once(operation, request).await;
         answer.map_err(|error| fault(operation, error))
