@@ -50,5 +50,8 @@ pub const DIFFERENT_KEYS: &str = "these routers have different access keys";
 /// The same for a router whose file has keys that the cluster has revoked.
 pub const REVOKED_KEYS: &str = "its file still has revoked access keys";
 
+/// The longest answer of a router. As DynamoDB's JSON, one item can be longer than any request.
+pub const MAX_ANSWER_BYTES: usize = 64 << 20;
+
 /// The version of this build.
 pub const RELEASE: &str = env!("CARGO_PKG_VERSION");

@@ -29,7 +29,7 @@ macro_rules! stubs {
     ($($name:ident: $stub:ident,)*) => {$(
         pub(crate) fn $name(&self) -> $stub<Requests> {
             $stub::with_origin(self.connection.requests.clone(), self.address.origin.clone())
-                .max_decoding_message_size(MAX_MESSAGE_BYTES)
+                .max_decoding_message_size(api::MAX_ANSWER_BYTES)
                 .max_encoding_message_size(MAX_MESSAGE_BYTES)
         }
     )*};

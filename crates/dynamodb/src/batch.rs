@@ -8,7 +8,7 @@ use items::{EncodedItem, KeySchema, Projection};
 use model::{Consistency, Key, TableName, Write, Written};
 use serde::Serialize;
 
-use crate::body::{ItemJson, to_json, to_json_around};
+use crate::body::{ItemJson, MAX_JSON_BYTES, fitting, json_bytes, to_json, to_json_within};
 use crate::capacity::{ConsumedCapacity, Detail, Units};
 use crate::cost::{self, Collection, Cost, Wanted};
 use crate::expression::too_large;
@@ -128,6 +128,27 @@ impl<'r> BatchGetItem<'r> {
         results: &[Result<Option<EncodedItem>, Unprocessed>],
         is_reversed: bool,
     ) -> Vec<u8> {
+        if let Some(body) = self.response_within(results, is_reversed, MAX_JSON_BYTES) {
+            return body;
+        }
+        let tables = self.tables.iter();
+        let tables = tables.flat_map(|it| std::iter::repeat_n(it, it.keys.len()));
+        let lengths = tables.zip(results).map(|(table, result)| match result {
+            Ok(Some(it)) => json_bytes(read::project(table.projection.as_ref(), it).0.as_bytes()),
+            _ => 0,
+        });
+        let kept = results.get(..fitting(lengths, MAX_JSON_BYTES));
+        kept.and_then(|it| self.response_within(it, is_reversed, usize::MAX))
+            .unwrap_or_default()
+    }
+
+    /// The keys beyond `results` are unprocessed.
+    fn response_within(
+        &self,
+        results: &[Result<Option<EncodedItem>, Unprocessed>],
+        is_reversed: bool,
+        most: usize,
+    ) -> Option<Vec<u8>> {
         #[derive(Serialize)]
         #[serde(rename_all = "PascalCase")]
         struct Response<'a> {
@@ -168,7 +189,7 @@ impl<'r> BatchGetItem<'r> {
             unprocessed_keys,
             consumed_capacity: self.capacity.report_all(units.into_iter(), Units::plain),
         };
-        to_json_around(&response, response.responses.values().flatten())
+        to_json_within(&response, response.responses.values().flatten(), most)
     }
 }
 

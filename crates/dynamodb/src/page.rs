@@ -10,7 +10,7 @@ use model::{
 };
 use serde::Serialize;
 
-use crate::body::{ItemJson, to_json_around};
+use crate::body::{ItemJson, MAX_PAGE_JSON_BYTES, fitting, json_bytes, to_json_within};
 use crate::capacity::{ConsumedCapacity, Detail, Units};
 use crate::constraints::{Constraints, Member};
 use crate::expression::{KeyCondition, Substitutions};
@@ -237,8 +237,26 @@ impl ReadPage {
         }
     }
 
-    /// The response.
+    /// The response. It ends before the page does if its JSON would be too long.
     pub fn response(&self, table: &Table, page: &Page) -> Vec<u8> {
+        if let Some(body) = self.response_within(table, page, MAX_PAGE_JSON_BYTES) {
+            return body;
+        }
+        let lengths = page.items.iter().map(|it| json_bytes(&it.1.value));
+        let (count, mut page) = (fitting(lengths, MAX_PAGE_JSON_BYTES), page.clone());
+        if count < page.items.len() {
+            page.scanned = page
+                .scanned
+                .saturating_sub((page.items.len() - count) as u32);
+            page.count = count as u32;
+            page.items.truncate(count);
+            page.last_key = page.items.last().map(|it| it.0.clone());
+        }
+        self.response_within(table, &page, usize::MAX)
+            .unwrap_or_default()
+    }
+
+    fn response_within(&self, table: &Table, page: &Page, most: usize) -> Option<Vec<u8>> {
         #[derive(Serialize)]
         #[serde(rename_all = "PascalCase")]
         struct Response<'a> {
@@ -270,7 +288,7 @@ impl ReadPage {
             last_evaluated_key: last_key.map(|key| ItemJson(key.unwrap_or_default())),
             consumed_capacity: self.consumed(table, page),
         };
-        to_json_around(&response, response.items.iter().flatten())
+        to_json_within(&response, response.items.iter().flatten(), most)
     }
 
     /// The index that it reads.

@@ -7,7 +7,7 @@ use model::limits::{MAX_DIMENSIONS, MAX_ENCODED_ITEM_BYTES, MAX_MESSAGE_BYTES, M
 use model::{Hit, Search, Table, TableId, TableName};
 use serde::Serialize;
 
-use crate::body::{ItemJson, to_json};
+use crate::body::{ItemJson, to_json_or_refuse};
 use crate::capacity::Detail;
 use crate::expression::{SearchCondition, Substitutions};
 use crate::json::{Json, SEARCH_VECTOR};
@@ -127,7 +127,7 @@ impl SearchVectors {
     }
 
     /// The response. `search` is from [`Self::plan`].
-    pub fn response(&self, search: &Search, hits: &[Hit]) -> Vec<u8> {
+    pub fn response(&self, search: &Search, hits: &[Hit]) -> Result<Vec<u8>, Error> {
         let name = search.attribute.as_str();
         let (of_vector, others) = self.paths(name);
         let others = Projection(others);
@@ -149,7 +149,7 @@ impl SearchVectors {
                 score: search.distance.score(hit.cost).into(),
             }
         });
-        to_json(&Response {
+        to_json_or_refuse(&Response {
             search_results: results.collect(),
             consumed_capacity: (self.capacity != Detail::None).then(|| Capacity {
                 vector_search_request_bytes: capacity_bytes(search, hits) as f64,

@@ -6,7 +6,7 @@ use items::{EncodedItem, KeySchema, Program};
 use model::{Consistency, Features, Key, Rejected, TableName, Write, limits};
 use serde::Serialize;
 
-use crate::body::{ItemJson, to_json};
+use crate::body::{ItemJson, to_json, to_json_or_refuse};
 use crate::capacity::{ConsumedCapacity, Detail, Units};
 use crate::cost::{self, Collection, Cost, Wanted};
 use crate::error::{CONDITION_FAILED, CONFLICT, CancellationReason};
@@ -178,7 +178,7 @@ impl TransactGetItems {
     }
 
     /// The response. `items` is in the order of [`keys`](Self::keys).
-    pub fn response(&self, items: &[Option<EncodedItem>]) -> Vec<u8> {
+    pub fn response(&self, items: &[Option<EncodedItem>]) -> Result<Vec<u8>, Error> {
         let reads = || self.reads.iter().zip(items);
         let units = reads().map(|(read, item)| {
             (
@@ -192,7 +192,7 @@ impl TransactGetItems {
             let item = item.filter(|item| !item.0.is_empty());
             ItemResponse { item }
         });
-        to_json(&Response {
+        to_json_or_refuse(&Response {
             responses: Some(responses.collect()),
             consumed_capacity: self.capacity.report_all(units, Units::transact_read),
             item_collection_metrics: BTreeMap::new(),

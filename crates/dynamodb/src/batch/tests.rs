@@ -298,3 +298,14 @@ fn wrong_requests() {
         assert_eq!(error.exception, Exception::Validation, "{error}");
     }
 }
+
+#[test]
+fn keys_beyond_the_bound_of_the_json_are_unprocessed() {
+    let keys: Vec<_> = (0..61).map(|it| key(&it.to_string())).collect();
+    let results = vec![Ok(Some(crate::body::tests::tiny_numbers(1))); 61];
+    let body = with(&json!({"RequestItems": {"abc": {"Keys": keys}}}), |it| {
+        BatchGetItem::parse(it).unwrap().response(&results)
+    });
+    assert!(body.len() < MAX_JSON_BYTES);
+    assert!(body.ends_with(br#""UnprocessedKeys":{"abc":{"Keys":[{"p":{"S":"60"}}]}}}"#));
+}

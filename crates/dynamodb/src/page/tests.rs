@@ -305,3 +305,18 @@ fn wrong_json_types() {
     let error = scan(r#","Segment":"0","TotalSegments":1"#).unwrap_err();
     assert_eq!(error.exception, Exception::Serialization);
 }
+
+#[test]
+fn a_page_ends_where_its_json_is_full() {
+    let value = crate::body::tests::tiny_numbers(8).into_bytes();
+    let found = VersionedValue { value, version: 1 };
+    let page = Page {
+        items: vec![(key("a", ""), found.clone()), (key("b", ""), found)],
+        count: 2,
+        scanned: 2,
+        ..Page::default()
+    };
+    let body = scan("").unwrap().response(&table(&hash()), &page);
+    assert!(body.len() < MAX_PAGE_JSON_BYTES);
+    assert!(body.ends_with(br#""Count":1,"ScannedCount":1,"LastEvaluatedKey":{"p":{"S":"a"}}}"#));
+}

@@ -8,7 +8,7 @@ use super::condition::Condition;
 use super::execute::returned;
 use super::item::Lookup;
 use super::statement::{Members, Statement};
-use crate::body::{ItemJson, to_json};
+use crate::body::{ItemJson, to_json, to_json_or_refuse};
 use crate::capacity::{ConsumedCapacity, Units};
 use crate::cost::{Cost, Wanted};
 use crate::json::Json;
@@ -115,7 +115,7 @@ impl BatchExecuteStatement {
     }
 
     /// The response. `outcomes` is in the order of the statements.
-    pub fn response(&self, outcomes: &[Outcome<'_>]) -> Vec<u8> {
+    pub fn response(&self, outcomes: &[Outcome<'_>]) -> Result<Vec<u8>, Error> {
         #[derive(Serialize)]
         #[serde(rename_all = "PascalCase")]
         struct Response<'a> {
@@ -138,15 +138,21 @@ impl BatchExecuteStatement {
                 Outcome::Refused(_) | Outcome::Failed(..) => {}
             }
         }
+        let is_read = writes.is_empty() && !reads.is_empty();
         let consumed_capacity = if reads.is_empty() {
             self.wanted.report(&writes, Units::plain)
         } else {
             (self.wanted.capacity).report_all(reads.into_iter(), Units::plain)
         };
-        to_json(&Response {
+        let response = Response {
             responses: outcomes.iter().map(Outcome::entry).collect(),
             consumed_capacity,
-        })
+        };
+        if is_read {
+            return to_json_or_refuse(&response);
+        }
+        // A refusal would hide which writes were applied.
+        Ok(to_json(&response))
     }
 }
 

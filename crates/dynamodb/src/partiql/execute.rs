@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::next_token::Position;
 use super::select::Selection;
 use super::statement::{Form, Members, Statement};
-use crate::body::{ItemJson, to_json};
+use crate::body::{ItemJson, MAX_PAGE_JSON_BYTES, to_json, to_json_or_refuse, to_json_within};
 use crate::capacity::{ConsumedCapacity, Units};
 use crate::cost::{Cost, Wanted};
 use crate::json::Json;
@@ -72,19 +72,29 @@ impl<'r> ExecuteStatement<'r> {
         Ok(Some(selection))
     }
 
-    /// The response with a complete page.
+    /// The response with a complete page. It ends earlier if its JSON would be too long.
     pub fn page_response(
         &self,
         selection: &Selection<'_>,
         table: &Table,
     ) -> Result<Vec<u8>, Error> {
+        let whole = self.page(selection, table)?;
+        if let Some(body) = to_json_within(&whole, [], MAX_PAGE_JSON_BYTES) {
+            return Ok(body);
+        }
+        let mut shorter = selection.clone();
+        shorter.cut(MAX_PAGE_JSON_BYTES);
+        to_json_or_refuse(&self.page(&shorter, table)?)
+    }
+
+    fn page<'p>(&self, selection: &'p Selection<'_>, table: &Table) -> Result<Response<'p>, Error> {
         let token = selection.rest().map(|rest| rest.token(&self.members));
-        Ok(to_json(&Response {
+        Ok(Response {
             items: &selection.items,
             next_token: token.transpose()?,
             last_evaluated_key: selection.last_evaluated_key(table),
             consumed_capacity: selection.consumed(self.wanted.capacity),
-        }))
+        })
     }
 
     /// The write of a statement that is not a `SELECT`, for a table with this schema.

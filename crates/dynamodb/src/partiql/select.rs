@@ -14,7 +14,7 @@ use super::item::holds;
 use super::next_token::{self, Position};
 use super::ranges::{Keys, point};
 use super::statement::{Order, Statement};
-use crate::body::ItemJson;
+use crate::body::{ItemJson, fitting, json_bytes};
 use crate::capacity::{ConsumedCapacity, Detail, Units};
 use crate::page::{self, Plan, Usage};
 use crate::{Error, index, key, units};
@@ -47,6 +47,8 @@ pub struct Selection<'s> {
     limit: u32,
     max_bytes: u32,
     pub(super) items: Vec<ItemJson>,
+    /// The read and the key of each item.
+    origins: Vec<(u8, Key)>,
     scanned: u32,
     table_units: f64,
     index_units: f64,
@@ -72,6 +74,7 @@ impl<'s> Selection<'s> {
             limit,
             max_bytes: limits::MAX_PAGE_BYTES as u32,
             items: Vec::new(),
+            origins: Vec::new(),
             scanned: 0,
             table_units: 0.0,
             index_units: 0.0,
@@ -229,12 +232,15 @@ impl<'s> Selection<'s> {
         self.count(u32::from(item.is_some()), bytes as u32);
         let range = self.reads.get(usize::from(self.position.read));
         self.last_key = range.and_then(|range| self.only_key(range.as_ref()?));
-        self.finish_read();
         if let Some(item) = item
             && holds(&self.filter, &item)?
         {
             self.items.push(self.columns.apply(item));
+            let read = self.position.read;
+            self.origins
+                .extend(self.last_key.clone().map(|key| (read, key)));
         }
+        self.finish_read();
         Ok(())
     }
 
@@ -242,9 +248,13 @@ impl<'s> Selection<'s> {
     pub fn add_page(&mut self, page: Page) {
         self.count(page.scanned, page.bytes);
         self.last_key.clone_from(&page.last_key);
-        let items = page.items.into_iter();
-        let items = items.map(|(_, item)| self.columns.apply(EncodedItem::from_bytes(item.value)));
-        self.items.extend(items);
+        self.items.reserve(page.items.len());
+        self.origins.reserve(page.items.len());
+        for (key, item) in page.items {
+            let item = EncodedItem::from_bytes(item.value);
+            self.items.push(self.columns.apply(item));
+            self.origins.push((self.position.read, key));
+        }
         match page.last_key {
             Some(key) if !self.ends_range(&key) => {
                 self.position.after = Some(key);
@@ -253,6 +263,24 @@ impl<'s> Selection<'s> {
             }
             _ => self.finish_read(),
         }
+    }
+
+    /// Leaves the items beyond `most` bytes of JSON for the next page.
+    pub(super) fn cut(&mut self, most: usize) {
+        let lengths = self.items.iter().map(|it| json_bytes(it.0.as_bytes()));
+        let count = fitting(lengths, most);
+        if count >= self.origins.len() {
+            return;
+        }
+        self.items.truncate(count);
+        self.origins.truncate(count);
+        let (read, key) = self.origins[count - 1].clone();
+        (self.position.read, self.position.after) = (read, Some(key.clone()));
+        let range = self.reads.get(usize::from(read));
+        if range.and_then(|it| self.only_key(it.as_ref()?)).is_some() || self.ends_range(&key) {
+            self.finish_read();
+        }
+        self.last_key = Some(key);
     }
 
     /// Whether no key can follow this one in the current read.

@@ -528,3 +528,45 @@ fn paths_after_from_and_comparisons_with_conditions_are_limited() {
         assert!(error.message.contains(problem), "{error}");
     }
 }
+
+#[test]
+fn a_select_continues_after_the_last_item_whose_json_fits() {
+    let (table, large) = (table(), crate::body::tests::tiny_numbers(8));
+    let found = |sort: &'static str| {
+        let (partition, sort, value) = ("a".into(), sort.into(), large.as_bytes().clone());
+        (
+            model::Key { partition, sort },
+            model::VersionedValue { value, version: 1 },
+        )
+    };
+    let request = Json::parse(br#"{"Statement":"SELECT * FROM abc"}"#).unwrap();
+    let execute = ExecuteStatement::parse(&request).unwrap();
+    let mut selection = execute.select(&table).unwrap().unwrap();
+    selection.add_page(Page {
+        items: vec![found("b"), found("c")],
+        ..Page::default()
+    });
+    let body = execute.page_response(&selection, &table).unwrap();
+    let body: Value = serde_json::from_slice(&body).unwrap();
+    assert_eq!(body["Items"].as_array().unwrap().len(), 1);
+    let next =
+        json!({"Statement": "SELECT * FROM abc", "NextToken": body["NextToken"]}).to_string();
+    let request = Json::parse(next.as_bytes()).unwrap();
+    let execute = ExecuteStatement::parse(&request).unwrap();
+    let read = execute.select(&table).unwrap().unwrap().next_read();
+    assert!(matches!(read, Some(Read::Page(it)) if it.scan.after == Some(found("b").0)));
+}
+
+#[test]
+fn a_select_of_keys_that_is_cut_continues_with_the_next_key() {
+    let body = br#"{"Statement":"SELECT * FROM abc WHERE p IN ['a', 'x'] AND c = 'b'"}"#;
+    let request = Json::parse(body).unwrap();
+    let execute = ExecuteStatement::parse(&request).unwrap();
+    let mut selection = execute.select(&table()).unwrap().unwrap();
+    selection.add_item(Some(item(ITEM))).unwrap();
+    selection
+        .add_item(Some(item(r#"{"p":{"S":"x"},"c":{"S":"b"}}"#)))
+        .unwrap();
+    selection.cut(1);
+    assert_eq!(describe(&selection.next_read().unwrap()), "x=b");
+}

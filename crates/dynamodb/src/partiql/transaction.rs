@@ -6,7 +6,7 @@ use model::{Consistency, Image, TableName, limits};
 use super::item::Lookup;
 use super::statement::{Form, Members, Statement, duplicate_item};
 use crate::access::Right;
-use crate::body::to_json;
+use crate::body::{to_json, to_json_or_refuse};
 use crate::capacity::Units;
 use crate::cost::{Cost, Wanted};
 use crate::error::CancellationReason;
@@ -94,11 +94,11 @@ impl ExecuteTransaction {
                 units::of_get(item.as_ref(), Consistency::Strong),
             )
         });
-        Ok(to_json(&Response {
+        to_json_or_refuse(&Response {
             responses: Some(responses.collect::<Result<_, Error>>()?),
             consumed_capacity: self.wanted.capacity.report_all(units, Units::transact_read),
             ..Response::default()
-        }))
+        })
     }
 
     /// The statements as writes. `schema` returns `None` for a table that does not exist.

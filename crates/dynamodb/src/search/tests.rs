@@ -228,7 +228,8 @@ fn a_projected_vector_is_a_list_again() {
             .into_bytes();
         let response = parse(&members)
             .unwrap()
-            .response(&search, &[Hit { cost: 0.5, item }]);
+            .response(&search, &[Hit { cost: 0.5, item }])
+            .unwrap();
         let expected = json!({
             "SearchResults": [{"Item": expected, "Score": Distance::Cosine.score(0.5)}],
             "ConsumedCapacity": {"VectorSearchRequestBytes": 1024.0},
@@ -251,7 +252,10 @@ fn scores_are_widened_and_each_result_costs_its_vector() {
         item: item.clone(),
     });
     for (count, bytes) in [(0, 1024), (1, 2 * 512 + 2), (25, 26 * 512 + 50)] {
-        let response = parse(&members).unwrap().response(&search, &hits[..count]);
+        let response = parse(&members)
+            .unwrap()
+            .response(&search, &hits[..count])
+            .unwrap();
         let text = String::from_utf8(response).unwrap();
         assert_eq!(text.matches(":0.10000000149011612}").count(), count);
         assert!(text.contains(&format!("Bytes\":{bytes}.0}}")), "{text}");

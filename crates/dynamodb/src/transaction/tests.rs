@@ -138,7 +138,9 @@ fn reads() {
     let names: Vec<_> = keys.iter().map(|(_, key)| &key.partition[..]).collect();
     assert_eq!(names, [b"a", b"b", b"c"]);
     let found = |name: &str| Some(item(&key(name).to_string()));
-    let response = transaction.response(&[found("a"), None, found("c")]);
+    let response = transaction
+        .response(&[found("a"), None, found("c")])
+        .unwrap();
     let response: Value = serde_json::from_slice(&response).unwrap();
     let expected = json!({
         "Responses": [{"Item": key("a")}, {}, {}],

@@ -182,7 +182,7 @@ async fn dynamodb(
 ) -> Answer {
     let mut request = tonic::Request::new(v1::DynamodbRequest { operation, body });
     request.set_timeout(TIMEOUT);
-    let mut items = KeyValueClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
+    let mut items = KeyValueClient::new(channel).max_decoding_message_size(api::MAX_ANSWER_BYTES);
     Ok(document(items.dynamodb(request).await?.into_inner().body))
 }
 

@@ -37,7 +37,7 @@ pub(super) async fn run(
         }
         OnItems::Search(read) => {
             let (search, hits) = Box::pin(executor.search(tables.get(&read.table)?, read)).await?;
-            executor.encode(|| read.response(&search, &hits)).await
+            executor.encode(|| read.response(&search, &hits)).await?
         }
         OnItems::BatchGet(batch) => {
             let keys = batch.keys(schema)?;
@@ -49,7 +49,7 @@ pub(super) async fn run(
         OnItems::TransactGet(transaction) => {
             let keys = tables.join(transaction.keys(schema)?)?;
             let items = Box::pin(executor.get_atomically(&keys)).await?;
-            executor.encode(|| transaction.response(&items)).await
+            executor.encode(|| transaction.response(&items)).await?
         }
         OnItems::TransactWrite(transaction) => {
             let (costs, is_repeat) = Box::pin(executor.commit(tables, transaction)).await?;
@@ -94,7 +94,7 @@ async fn statements(
     let plans: Vec<Result<_, _>> = plans.collect();
     BatchExecuteStatement::refuse_duplicates(plans.iter().flatten().map(|it| (it.0, &it.2)))?;
     let outcomes = executor.run_all(&plans, batch.wanted).await?;
-    Ok(executor.encode(|| batch.response(&outcomes)).await)
+    Ok(executor.encode(|| batch.response(&outcomes)).await?)
 }
 
 async fn transaction(

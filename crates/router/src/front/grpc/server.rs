@@ -109,7 +109,7 @@ pub(crate) fn serve(
 pub(super) fn routes(services: &Services) -> Routes {
     let key_value = KeyValueServer::new(services.clone())
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
-        .max_encoding_message_size(MAX_MESSAGE_BYTES);
+        .max_encoding_message_size(api::MAX_ANSWER_BYTES);
     Routes::new(key_value)
         .add_service(TablesServer::new(services.clone()))
         .add_service(ClusterServer::new(services.clone()))
