@@ -13,6 +13,9 @@ pub const DESCRIBE_LIMITS: &str = r#"{"AccountMaxReadCapacityUnits":80000,"Accou
 /// `ListGlobalTables`, which lists only those of version 2017.11.29.
 pub const LIST_GLOBAL_TABLES: &str = r#"{"GlobalTables":[]}"#;
 
+/// `ListBulkOperations`. This server starts none.
+pub const LIST_BULK_OPERATIONS: &str = r#"{"BulkOperationsSummaryList":[]}"#;
+
 /// `DescribeEndpoints`: the address to which the client has sent the request.
 pub fn describe_endpoints(host: &str) -> String {
     json!({"Endpoints": [{"Address": host, "CachePeriodInMinutes": 1440}]}).to_string()

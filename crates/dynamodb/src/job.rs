@@ -29,7 +29,15 @@ const MAX_TREE_BYTES: usize = 64 << 20;
 const NARROW_TREE_BYTES: usize = 32 << 20;
 
 /// The members of requests that the descriptions repeat.
-const EXPORT_MEMBERS: [&str; 4] = ["ExportTime", "S3Bucket", "S3Prefix", "TableArn"];
+const EXPORT_MEMBERS: [&str; 7] = [
+    "ExportTime",
+    "S3Bucket",
+    "S3BucketOwner",
+    "S3Prefix",
+    "S3SseAlgorithm",
+    "S3SseKmsKeyId",
+    "TableArn",
+];
 const IMPORT_MEMBERS: [&str; 5] = [
     "InputCompressionType",
     "InputFormat",
@@ -138,7 +146,7 @@ pub struct NewJob {
 
 impl NewJob {
     /// `ExportTableToPointInTime`
-    pub fn export(request: &Json<'_>, region: Region<'_>) -> Result<Self, Error> {
+    pub fn export(request: &Json<'_>, region: Region<'_>, is_local: bool) -> Result<Self, Error> {
         let (mut constraints, member) = (Constraints::default(), Member::request(request));
         constraints.required(&member, &["TableArn"])?;
         let table = constraints.name(&member, "TableArn")?;
@@ -161,7 +169,7 @@ impl NewJob {
         let supported = refuse(format, "ION", "use DYNAMODB_JSON")
             .and(refuse(kind, "INCREMENTAL_EXPORT", "use FULL_EXPORT"))
             .and(refuse_members(request, &partial))
-            .and(refuse_protection(request));
+            .and(refuse_protection(request, is_local));
         Ok(Self {
             kind: Kind::Export,
             table: table.ok_or_else(|| Error::validation("Invalid TableArn"))?,
@@ -180,7 +188,7 @@ impl NewJob {
     }
 
     /// `ImportTable`
-    pub fn import(request: &Json<'_>) -> Result<Self, Error> {
+    pub fn import(request: &Json<'_>, is_local: bool) -> Result<Self, Error> {
         let (mut constraints, member) = (Constraints::default(), Member::request(request));
         constraints.required(&member, &["S3BucketSource", "InputFormat", PARAMETERS])?;
         let source = member.get("S3BucketSource")?;
@@ -194,7 +202,7 @@ impl NewJob {
         constraints.check()?;
         let source = member::required(request, "S3BucketSource")?;
         let supported = refuse(format, "ION", "use DYNAMODB_JSON or CSV")
-            .and(refuse_protection(source))
+            .and(refuse_protection(source, is_local))
             .and(refuse(compression, "ZSTD", "use GZIP or NONE"));
         let parameters = member::required(request, PARAMETERS)?;
         let foreign = [
@@ -289,8 +297,12 @@ fn refuse(found: Option<&str>, refused: &str, advice: &str) -> Result<(), Error>
     Ok(())
 }
 
-/// To accept these members would promise a protection that the files don't get.
-fn refuse_protection(object: &Json<'_>) -> Result<(), Error> {
+/// To accept these members would promise a protection that the files don't get. `local` promises
+/// nothing, and takes them so that deployment code runs.
+fn refuse_protection(object: &Json<'_>, is_local: bool) -> Result<(), Error> {
+    if is_local {
+        return Ok(());
+    }
     let encryption = "leave it out, and set the bucket's default encryption";
     for (name, advice) in [
         ("S3SseAlgorithm", encryption),

@@ -14,6 +14,12 @@ pub fn no_policy(arn: &str) -> Error {
     Error::new(Exception::PolicyNotFound, message)
 }
 
+/// The answer to `UpdateContributorInsights`, except in `local`.
+pub fn no_insights() -> Error {
+    let message = "The operation UpdateContributorInsights is not supported by Mini-DynamoDB";
+    Error::new(Exception::UnknownOperation, message)
+}
+
 /// `DescribeContributorInsights`, `DescribeKinesisStreamingDestination` or
 /// `DescribeTableReplicaAutoScaling`, for a table that exists.
 pub fn describe(
@@ -23,7 +29,7 @@ pub fn describe(
 ) -> Result<String, Error> {
     let name = table.name.as_str();
     match operation {
-        OperationName::DescribeContributorInsights => contributor_insights(index, table),
+        OperationName::DescribeContributorInsights => table::insights::describe(index, table),
         OperationName::DescribeKinesisStreamingDestination => {
             Ok(json!({"TableName": name, "KinesisDataStreamDestinations": []}).to_string())
         }
@@ -67,20 +73,4 @@ fn auto_scaling(table: &Table) -> Result<String, Error> {
     }
     let described = json!({"Replicas": replicas, "TableName": name, "TableStatus": "ACTIVE"});
     Ok(json!({ "TableAutoScalingDescription": described }).to_string())
-}
-
-fn contributor_insights(index: Option<&str>, table: &Table) -> Result<String, Error> {
-    let name = table.name.as_str();
-    let response = match index {
-        None => json!({"TableName": name, "ContributorInsightsStatus": "DISABLED"}),
-        Some(index) if table.features.indexes().any(|it| it.name == index) => {
-            json!({"TableName": name, "IndexName": index, "ContributorInsightsStatus": "DISABLED"})
-        }
-        Some(index) => {
-            let message =
-                format!("Requested resource not found: Index: {index} not found for table: {name}");
-            return Err(Error::new(Exception::ResourceNotFound, message));
-        }
-    };
-    Ok(response.to_string())
 }

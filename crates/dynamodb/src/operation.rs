@@ -74,6 +74,8 @@ operations! {
     GetShardIterator,
     ImportTable,
     ListBackups,
+    ListBulkOperations,
+    ListContributorInsights,
     ListExports,
     ListGlobalTables,
     ListImports,
@@ -91,6 +93,7 @@ operations! {
     TransactWriteItems,
     UntagResource,
     UpdateContinuousBackups,
+    UpdateContributorInsights,
     UpdateGlobalTable,
     UpdateGlobalTableSettings,
     UpdateItem,
@@ -153,6 +156,8 @@ impl OperationName {
             | Self::GetResourcePolicy
             | Self::GetShardIterator
             | Self::ListBackups
+            | Self::ListBulkOperations
+            | Self::ListContributorInsights
             | Self::ListExports
             | Self::ListGlobalTables
             | Self::ListImports
@@ -176,6 +181,7 @@ impl OperationName {
             | Self::RestoreTableFromBackup
             | Self::RestoreTableToPointInTime
             | Self::UpdateContinuousBackups
+            | Self::UpdateContributorInsights
             | Self::TagResource
             | Self::UntagResource
             | Self::UpdateGlobalTable

@@ -17,7 +17,9 @@ use crate::partiql::{BatchExecuteStatement, ExecuteStatement, ExecuteTransaction
 use crate::read::GetItem;
 use crate::search::SearchVectors;
 use crate::stream::{DescribeStream, GetRecords, GetShardIterator, ListStreams};
-use crate::table::{self, CreateTable, ListTables, Restore, UpdateTable};
+use crate::table::{
+    self, CreateTable, ListInsights, ListTables, Restore, UpdateInsights, UpdateTable,
+};
 use crate::tags::{self, Resource, TagResource, UntagResource};
 use crate::transaction::{TransactGetItems, TransactWriteItems};
 use crate::write::WriteItem;
@@ -68,6 +70,9 @@ pub enum OnTables<'r> {
     /// A call about one global table of version 2017.11.29.
     LegacyGlobalTable(TableName),
     ListGlobalTables,
+    ListBulkOperations,
+    ListInsights(ListInsights),
+    UpdateInsights(UpdateInsights),
     DescribeLimits,
     DescribeEndpoints,
 }
@@ -87,7 +92,7 @@ pub enum OnBackups<'r> {
 }
 
 impl<'r> Request<'r> {
-    /// Only `local` takes replicas in any region, and describes tables as encrypted.
+    /// Only `local` takes replicas in any region, and encryption with keys.
     pub fn parse(
         operation: Name,
         json: &'r Json<'r>,
@@ -159,6 +164,11 @@ impl<'r> Request<'r> {
                 tables(T::LegacyGlobalTable(off::global_table_name(json)?))
             }
             Name::ListGlobalTables => tables(T::ListGlobalTables),
+            Name::ListBulkOperations => tables(T::ListBulkOperations),
+            Name::ListContributorInsights => tables(T::ListInsights(ListInsights::parse(json)?)),
+            Name::UpdateContributorInsights => {
+                tables(T::UpdateInsights(UpdateInsights::parse(json)?))
+            }
             Name::DescribeLimits => tables(T::DescribeLimits),
             Name::DescribeEndpoints => tables(T::DescribeEndpoints),
 
@@ -174,8 +184,10 @@ impl<'r> Request<'r> {
             Name::RestoreTableToPointInTime => {
                 backups(B::Restore(Restore::to_point_in_time(json)?))
             }
-            Name::ExportTableToPointInTime => backups(B::BeginJob(NewJob::export(json, region)?)),
-            Name::ImportTable => backups(B::BeginJob(NewJob::import(json)?)),
+            Name::ExportTableToPointInTime => {
+                backups(B::BeginJob(NewJob::export(json, region, is_local)?))
+            }
+            Name::ImportTable => backups(B::BeginJob(NewJob::import(json, is_local)?)),
             Name::DescribeExport => backups(B::DescribeJob(Export, Export.arn(json)?)),
             Name::DescribeImport => backups(B::DescribeJob(Import, Import.arn(json)?)),
             Name::ListExports => backups(B::ListJobs(List::parse(Export, json)?)),

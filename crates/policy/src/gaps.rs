@@ -12,7 +12,7 @@ const BELOW: [&str; 5] = ["backup", "export", "import", "index", "stream"];
 const ACTIONS_BELOW: &str = "Query Scan PartiQLSelect SearchVectors DescribeContributorInsights \
     DescribeStream GetRecords GetShardIterator ListStreams TagResource UntagResource \
     ListTagsOfResource GetResourcePolicy DeleteBackup DescribeBackup ListBackups \
-    RestoreTableFromBackup DescribeExport DescribeImport";
+    RestoreTableFromBackup DescribeExport DescribeImport UpdateContributorInsights";
 
 /// A warning for a Deny with a resource of DynamoDB that no request to this cluster has.
 pub(crate) fn unmatched(deny: &Statement, scope: &Scope) -> Option<String> {

@@ -18,7 +18,7 @@ const ACTIONS: &str = "\
     DescribeReservedCapacityOfferings DescribeStream DescribeTable \
     DescribeTableReplicaAutoScaling DescribeTimeToLive DisableKinesisStreamingDestination \
     EnableKinesisStreamingDestination ExportTableToPointInTime GetAbacStatus GetItem GetRecords \
-    GetResourcePolicy GetShardIterator ImportTable InjectError ListBackups \
+    GetResourcePolicy GetShardIterator ImportTable InjectError ListBackups ListBulkOperations \
     ListContributorInsights ListExports ListGlobalTables ListImports ListStreams ListTables \
     ListTagsOfResource PartiQLDelete PartiQLInsert PartiQLSelect PartiQLUpdate \
     PurchaseReservedCapacityOfferings PutItem PutResourcePolicy Query ReadDataForReplication \

@@ -5,6 +5,10 @@ use serde_json::json;
 use super::*;
 
 fn parse(kind: Kind, more: &Value) -> Result<NewJob, Error> {
+    parse_in(kind, more, false)
+}
+
+fn parse_in(kind: Kind, more: &Value, is_local: bool) -> Result<NewJob, Error> {
     let key = |name| json!([{"AttributeName": name, "KeyType": "HASH"}]);
     let mut request = json!({
         "TableArn": "arn:aws:dynamodb:local:000000000000:table/books",
@@ -25,8 +29,8 @@ fn parse(kind: Kind, more: &Value) -> Result<NewJob, Error> {
     let request = request.to_string();
     let request = Json::parse(request.as_bytes()).unwrap();
     match kind {
-        Kind::Export => NewJob::export(&request, Region::default()),
-        Kind::Import => NewJob::import(&request),
+        Kind::Export => NewJob::export(&request, Region::default(), is_local),
+        Kind::Import => NewJob::import(&request, is_local),
     }
 }
 
@@ -217,5 +221,20 @@ fn the_largest_items_of_an_export_are_imported() {
         let json = format!(r#"{{"key":{{"B":"YQ=="}},{rest}}}"#);
         assert_eq!(item(&json, &table, true).is_ok(), fits);
         assert!(item(&json, &table, false).is_err());
+    }
+}
+
+#[test]
+fn local_takes_and_repeats_the_encryption_and_the_owner() {
+    let owner = "111122223333";
+    let export = json!({"S3SseAlgorithm": "KMS", "S3SseKmsKeyId": "k", "S3BucketOwner": owner});
+    let source = json!({"S3BucketSource": {"S3Bucket": "b", "S3BucketOwner": owner}});
+    for (kind, more) in [(Kind::Export, export), (Kind::Import, source)] {
+        let new = parse_in(kind, &more, true).unwrap();
+        assert_eq!(new.unsupported, None);
+        let repeated: Value = serde_json::from_str(&new.request).unwrap();
+        for (name, value) in more.as_object().unwrap() {
+            assert_eq!(repeated[name], *value);
+        }
     }
 }

@@ -82,10 +82,14 @@ fn of_tables(operation: Name, request: &OnTables<'_>) -> Vec<Need> {
         | On::DescribeTimeToLive(table)
         | On::LegacyGlobalTable(table) => on(table),
         On::DescribeOff(table, index) => on(table).in_index(*index),
+        On::UpdateInsights(it) => on(&it.name).in_index(it.index.as_deref()),
+        On::ListInsights(it) if it.table.is_none() => Need::list(operation, None).on(Resource::Any),
+        On::ListInsights(it) => Need::list(operation, it.table.clone()),
         On::List(_) => Need::of_list_tables(),
-        On::DescribeEndpoints | On::DescribeLimits | On::ListGlobalTables => {
-            Need::own(operation, None).on(Resource::Any)
-        }
+        On::DescribeEndpoints
+        | On::DescribeLimits
+        | On::ListBulkOperations
+        | On::ListGlobalTables => Need::own(operation, None).on(Resource::Any),
         On::GetResourcePolicy(resource, _) | On::ListTags(resource, _) => tagged(resource),
         On::Tag(it) => return retag(&it.resource, Subject::Tags(it.tags.clone())),
         On::Untag(it) => return retag(&it.resource, Subject::RemovedTags(it.keys.clone())),

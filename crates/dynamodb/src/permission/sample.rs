@@ -30,10 +30,12 @@ pub fn sample(action: &str, resource: &str, key: Option<&str>) -> Result<Need, S
     let mut need = Need::new(format!("dynamodb:{name}"), None, right);
     match name {
         "ListTables" => return Ok(Need::of_list_tables()),
-        "DescribeEndpoints" | "DescribeLimits" | "ListGlobalTables" => {
+        "DescribeEndpoints" | "DescribeLimits" | "ListBulkOperations" | "ListGlobalTables" => {
             return Ok(need.on(Resource::Any));
         }
-        "ListStreams" if table.parse::<TableName>().is_err() => return Ok(need.on(Resource::Any)),
+        "ListContributorInsights" | "ListStreams" if table.parse::<TableName>().is_err() => {
+            return Ok(need.on(Resource::Any));
+        }
         _ => {}
     }
     let is_index = index.is_none_or(|index| index.parse::<TableName>().is_ok());

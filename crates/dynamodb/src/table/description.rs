@@ -8,7 +8,9 @@ use model::{Features, GlobalIndex, Index, Projected, Table, TableId, TableState}
 use serde_json::{Value, json};
 
 use super::settings::{ON_DEMAND_SINCE, decreases_today, merge, stored};
-use super::{arn_in, encryption, global, indexes, keys, replicas, restore, vector_indexes};
+use super::{
+    arn_in, encryption, global, indexes, insights, keys, replicas, restore, vector_indexes,
+};
 use crate::operation::OperationName;
 use crate::{Region, stream, tags};
 
@@ -137,7 +139,7 @@ pub(crate) fn description(
     }
     merge(
         &mut description,
-        &json!({ indexes::STORED: null, tags::OF_STREAMS: null, crate::backup::DECLINED: null }),
+        &json!({ indexes::STORED: null, insights::STORED: null, tags::OF_STREAMS: null, crate::backup::DECLINED: null }),
     );
     merge(&mut description, &stream::of_table(table, region));
     encryption::describe(&mut description, &stored, region);

@@ -1,6 +1,8 @@
 //! `SSESpecification` in `minidynamo local`, which describes it as DynamoDB does and encrypts nothing.
+//!
+//! Other roles only store that it was asked for, see [`on_encrypted_disks`].
 
-use model::TableSettings;
+use model::{Table, TableSettings};
 use serde_json::{Value, json};
 
 use super::replicas;
@@ -88,9 +90,20 @@ pub(super) fn disabled() -> Value {
     json!({"Status": "DISABLED", "SSEType": null, KEY_ARN: null})
 }
 
+/// The table as a cluster describes it whose operator declares the disks encrypted. It names no key,
+/// because KMS has no part in that. The result is never stored, so the claim ends with the setting.
+pub fn on_encrypted_disks(table: &Table) -> Table {
+    let (mut table, mut stored) = (table.clone(), stored(&table.settings));
+    if let Some(asked) = stored.get_mut(DESCRIPTION) {
+        merge(asked, &json!({"Status": "ENABLED"}));
+        table.settings.description = stored.to_string();
+    }
+    table
+}
+
 /// Gives a table's description the ARN of its key in this region.
 pub(super) fn describe(description: &mut Value, stored: &Value, region: Region<'_>) {
-    if stored[DESCRIPTION]["Status"] != "ENABLED" {
+    if stored[DESCRIPTION]["SSEType"] != "KMS" {
         return;
     }
     let replica = replicas::regions(stored).find(|it| it.0 == region.name());

@@ -343,6 +343,7 @@ impl IndexUpdate {
             }
             (Self::Delete(_), Some(position)) if !is_vector => {
                 features.global.remove(position);
+                super::insights::set(settings, name, None);
                 store(settings, name, &Value::Null)
             }
             (Self::Delete(_), None) if features.local.iter().any(|it| it.name == *name) => {

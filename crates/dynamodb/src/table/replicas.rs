@@ -277,6 +277,11 @@ fn actions(
     }
     let mut actions = Vec::new();
     for update in list.elements()? {
+        if update.get("Disassociate")?.is_some() {
+            return Err(super::unsupported(
+                "Disassociate: all regions share one table, so restore a backup to get a copy",
+            ));
+        }
         let before = actions.len();
         for (member, verb) in [
             ("Create", Verb::Create),

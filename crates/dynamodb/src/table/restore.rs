@@ -7,7 +7,7 @@ use super::description::{self, Sizes, description};
 use super::indexes::{self, NewIndex};
 use super::settings::{Changes, merge, stored, throughputs};
 use super::vector_indexes::{self, NewVectorIndex};
-use super::{arn_in, encryption, replicas};
+use super::{arn_in, encryption, insights, replicas};
 use crate::backup::{BackupArn, about_source, millis, seconds};
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
@@ -177,7 +177,7 @@ impl<'a> Restore<'a> {
         );
         merge(
             &mut described,
-            &json!({ SUMMARY: summary, replicas::STORED: null, crate::backup::DECLINED: null }),
+            &json!({ SUMMARY: summary, replicas::STORED: null, insights::STORED: null, crate::backup::DECLINED: null }),
         );
         // A backup of `local` may be restored in a cluster, which must not claim to encrypt.
         if let Some(encrypted) = described.get_mut(encryption::DESCRIPTION) {

@@ -39,6 +39,8 @@ pub struct DynamoDb {
     pub default_replicas: Option<u32>,
     /// A request for a replica with eventual consistency is accepted, and gets a strong one.
     pub eventual_as_strong: bool,
+    /// The operator declares that all disks are encrypted, so tables may be described as encrypted.
+    pub encrypted_disks: bool,
     /// The requests that are served without access keys.
     pub sources: Sources,
     /// Behaves like DynamoDB Local where that differs from DynamoDB: `GET /` gets status 400, and
@@ -58,6 +60,7 @@ impl DynamoDb {
             default_shards: None,
             default_replicas: None,
             eventual_as_strong: false,
+            encrypted_disks: false,
             sources: Sources::default(),
             is_local: false,
             opens_later: false,
@@ -92,6 +95,8 @@ pub struct Options {
     /// A read of a global index waits, up to a second, for the writes that this router has
     /// confirmed.
     pub fresh_index_reads: bool,
+    /// The shards of a stream that this router enables close at this age. Zero: never.
+    pub stream_shard_age: Duration,
     /// How many of its recent writes the router can tell apart, at 32 bytes each. With fewer, more
     /// eventual reads become consistent ones.
     pub recent_writes: usize,
@@ -135,6 +140,7 @@ impl Options {
             level: model::Level::CURRENT,
             allow_single_replica: false,
             fresh_index_reads: false,
+            stream_shard_age: Duration::ZERO,
             recent_writes: own_writes::PLACES,
             request_memory: DEFAULT_REQUEST_MEMORY,
             split_bytes: DEFAULT_SPLIT_BYTES,

@@ -3,6 +3,7 @@
 mod backups;
 mod batches;
 mod creation;
+mod deployment;
 mod expiry;
 mod fresh_indexes;
 mod indexes;

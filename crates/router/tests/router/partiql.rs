@@ -408,6 +408,7 @@ async fn features_that_are_not_there_are_off() {
             "DescribeTableReplicaAutoScaling",
             "Global table with name: 'things' does not exist.",
         ),
+        ("ListContributorInsights", "[]"),
         ("GetResourcePolicy", "#PolicyNotFoundException"),
     ] {
         let response = things.call(operation, &about("things")).await.to_string();
@@ -430,8 +431,13 @@ async fn features_that_are_not_there_are_off() {
         let response = things.call(operation, &json!({})).await.to_string();
         assert!(response.contains("at 'globalTableName'"), "{response}");
     }
+    let enable = json!({"TableName": "things", "ContributorInsightsAction": "ENABLE"});
+    let response = things.call("UpdateContributorInsights", &enable).await;
+    assert_eq!(exception(&response), "UnknownOperationException");
     for (operation, list) in [
         ("ListBackups", "BackupSummaries"),
+        ("ListBulkOperations", "BulkOperationsSummaryList"),
+        ("ListContributorInsights", "ContributorInsightsSummaries"),
         ("ListExports", "ExportSummaries"),
         ("ListGlobalTables", "GlobalTables"),
         ("ListImports", "ImportSummaryList"),

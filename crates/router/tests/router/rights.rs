@@ -31,9 +31,10 @@ key = [
 const MILLIS: u64 = 1_000_000_000_000;
 
 /// The operations that name no table. Every key may call them.
-pub const WITHOUT_TABLE: [&str; 4] = [
+pub const WITHOUT_TABLE: [&str; 5] = [
     "DescribeEndpoints",
     "DescribeLimits",
+    "ListBulkOperations",
     "ListGlobalTables",
     "ListTables",
 ];
@@ -62,6 +63,7 @@ pub fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
         | "DescribeTableReplicaAutoScaling"
         | "DescribeTimeToLive"
         | "ListBackups"
+        | "ListContributorInsights"
         | "ListStreams" => {
             let names = [table, arn.as_str()].map(|name| json!({"TableName": name}));
             return (Read, names.into());
@@ -156,6 +158,10 @@ pub fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
         "UpdateTable" => (
             Admin,
             json!({"TableName": table, "DeletionProtectionEnabled": true}),
+        ),
+        "UpdateContributorInsights" => (
+            Admin,
+            json!({"TableName": table, "ContributorInsightsAction": "ENABLE"}),
         ),
         "UpdateTimeToLive" => {
             let expiry = json!({"Enabled": true, "AttributeName": "ends"});

@@ -229,6 +229,18 @@ fn the_table_has_the_longest_period_that_a_region_wants() {
 }
 
 #[test]
+fn encrypted_disks_show_where_encryption_was_asked_for_and_name_no_key() {
+    let seen = |table: &Table| seen_from("b", &on_encrypted_disks(table))["SSEDescription"].take();
+    let mut table = after(strong());
+    let update = json!({"Update": {"RegionName": "b", "KMSMasterKeyId": "k"}});
+    change(&mut table, "a", json!({"ReplicaUpdates": [update]})).unwrap();
+    assert_eq!(seen(&table), Value::Null);
+    let wanted = json!({"Enabled": true, "SSEType": "KMS", "KMSMasterKeyId": "k"});
+    change(&mut table, "a", json!({"SSESpecification": wanted})).unwrap();
+    assert_eq!(seen(&table), json!({"Status": "ENABLED"}));
+}
+
+#[test]
 fn a_key_encrypts_nothing() {
     let mut table = after(strong());
     let update = json!({"Update": {"RegionName": "b", "KMSMasterKeyId": "k"}});

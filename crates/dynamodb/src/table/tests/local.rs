@@ -1,4 +1,4 @@
-//! Replicas and encryption in `local`.
+//! Replicas, encryption and Contributor Insights in `local`.
 
 use super::*;
 
@@ -111,6 +111,7 @@ fn mistakes_are_refused() {
         (replica("Create", "a:b"), "not the name of a region"),
         (replica("Delete", "eu-west-2"), "replicas: [eu-west-2]"),
         (replica("Update", "eu-west-2"), "were not part"),
+        (replica("Disassociate", "eu-west-1"), "support Disassociate"),
         (replica("Move", "eu-west-1"), "needs an action"),
         (json!({"ReplicaUpdates": []}), "at 'replicaUpdates'"),
         (json!({"ReplicaUpdates": [{"Create": {}}]}), "regionName"),
@@ -133,4 +134,60 @@ fn mistakes_are_refused() {
         assert_eq!(error.exception, Exception::Validation);
         assert!(error.message.contains(expected), "{expected}: {error}");
     }
+}
+
+fn set_insights(table: &mut Table, action: &str, mut request: Value) -> Result<(), Error> {
+    request["TableName"] = "people".into();
+    request["ContributorInsightsAction"] = action.into();
+    parse(UpdateInsights::parse, &request)?.apply(table)
+}
+
+fn with_insights() -> Table {
+    let index = json!({"IndexName": "by-id", "Projection": {"ProjectionType": "ALL"},
+        "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}]});
+    let mut table = new_table(&json!({"GlobalSecondaryIndexes": [index]})).unwrap();
+    let of_index = json!({"IndexName": "by-id", "ContributorInsightsMode": "THROTTLED_KEYS"});
+    for request in [json!({}), of_index] {
+        set_insights(&mut table, "ENABLE", request).unwrap();
+    }
+    table
+}
+
+#[test]
+fn insights_are_described_and_listed_in_pages() {
+    let (table, mut token) = (with_insights(), Value::Null);
+    for (index, mode) in [
+        (None, "ACCESSED_AND_THROTTLED_KEYS"),
+        (Some("by-id"), "THROTTLED_KEYS"),
+    ] {
+        let one: Value = insights::describe(index, &table).unwrap().parse().unwrap();
+        assert_eq!(one["ContributorInsightsStatus"], "ENABLED");
+        assert_eq!(one["ContributorInsightsMode"], mode);
+        assert_eq!(one["IndexName"].as_str(), index);
+        let request = json!({"MaxResults": 1, "NextToken": token});
+        let list = parse(ListInsights::parse, &request).unwrap();
+        let mut page: Value = list.response([&table]).parse().unwrap();
+        assert_eq!(page["ContributorInsightsSummaries"], json!([one]));
+        token = page["NextToken"].take();
+    }
+    assert_eq!(token, Value::Null);
+    assert_eq!(seen_from(HOME, &table).get(insights::STORED), None);
+}
+
+#[test]
+fn insights_end_with_a_restore_with_their_index_or_when_disabled() {
+    let mut table = with_insights();
+    let request = json!({"SourceTableName": "people", "TargetTableName": "copy", "UseLatestRestorableTime": true});
+    let restored = parse(
+        |it| Restore::to_point_in_time(it)?.apply(&table, 1, Region::default()),
+        &request,
+    );
+    assert_eq!(stored(&restored.unwrap().0).get(insights::STORED), None);
+    let index = json!({"IndexName": "by-id"});
+    let delete = json!({"GlobalSecondaryIndexUpdates": [{"Delete": index}]});
+    change(&mut table, delete).unwrap();
+    let error = set_insights(&mut table, "ENABLE", index).unwrap_err();
+    assert_eq!(error.exception, Exception::ResourceNotFound);
+    set_insights(&mut table, "DISABLE", json!({})).unwrap();
+    assert_eq!(stored(&table.settings).get(insights::STORED), None);
 }

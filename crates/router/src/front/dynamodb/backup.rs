@@ -215,7 +215,7 @@ impl Service {
             error => Failure::from(error),
         })?;
         Ok(Restore::response(
-            &table,
+            &self.shown(&table),
             (&source, point.items, point.table.recovery_days),
             region,
         ))

@@ -1,11 +1,13 @@
 //! Operations on tables and their tags.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use ::dynamodb::access::Right;
 use ::dynamodb::request::OnTables;
 use ::dynamodb::table::{
-    self, CreateTable, ListTables, Sizes, UpdateTable, Zones, global, response_in,
+    self, CreateTable, ListInsights, ListTables, Sizes, UpdateInsights, UpdateTable, Zones, global,
+    response_in,
 };
 use ::dynamodb::tags::{self, Resource, Tags};
 use ::dynamodb::{Error, Exception, OperationName, Region, constant, expiry, off};
@@ -14,6 +16,7 @@ use model::{Consistency, Features, Level, Table, TableName, TableState};
 
 use super::error::Failure;
 use super::{Context, Service};
+use crate::core::admin::Admin;
 use crate::core::database::call::Call;
 use crate::core::database::gate::OpenTable;
 use crate::core::directory::{TableEntry, unavailable};
@@ -93,6 +96,9 @@ impl Service {
                 return Err(off::legacy_global_table(context.operation, &name).into());
             }
             OnTables::ListGlobalTables => constant::LIST_GLOBAL_TABLES.into(),
+            OnTables::ListBulkOperations => constant::LIST_BULK_OPERATIONS.into(),
+            OnTables::ListInsights(list) => self.list_insights(&list, call).await?,
+            OnTables::UpdateInsights(update) => self.update_insights(&update, call).await?,
             OnTables::DescribeLimits => constant::DESCRIBE_LIMITS.into(),
             OnTables::DescribeEndpoints => {
                 let address = context.http.map(|(headers, _)| constant::address(headers));
@@ -113,13 +119,14 @@ impl Service {
         region: Region<'_>,
         call: Call<'_>,
     ) -> Result<String, Failure> {
-        let (name, features) = (new.name, new.features);
+        let (name, mut features) = (new.name, new.features);
         if self.find(call, &name, Right::Admin).await?.is_some() {
             return Err(table::already_exists(&name).into());
         }
         let admin = self.database.admin(call, Some(&name), Right::Admin)?;
         if features.version > 0 {
-            admin.check_level(features.level(), call.deadline).await?;
+            self.complete(admin, &mut features, &Features::default(), call)
+                .await?;
         }
         let options = self.database.options.dynamodb.as_ref();
         let new = NewTable {
@@ -140,12 +147,71 @@ impl Service {
         }
         Ok(response_in(
             OperationName::CreateTable,
-            &created,
+            &self.shown(&created),
             &created.features,
             &Sizes::default(),
             region,
             self.database.now_millis(),
         ))
+    }
+
+    /// Gives a new stream the age of its shards, and checks that all processes know the features.
+    async fn complete(
+        &self,
+        admin: &Admin,
+        features: &mut Features,
+        before: &Features,
+        call: Call<'_>,
+    ) -> Result<(), api::Error> {
+        let without_age = features.level();
+        features.close_new_stream_by_age(before, self.database.options.stream_shard_age);
+        let level = features.level();
+        match admin.check_level(level, call.deadline).await {
+            Err(older) if older.reason == Reason::InvalidRequest && level > without_age => {
+                let message = "a new stream needs a finished upgrade, because this router has \
+                               --stream-shard-age: unset that, or upgrade all processes";
+                Err(api::Error::new(
+                    Reason::InvalidRequest,
+                    level.advise(message),
+                ))
+            }
+            checked => checked,
+        }
+    }
+
+    /// The table as descriptions show it.
+    pub(super) fn shown<'a>(&self, table: &'a Table) -> Cow<'a, Table> {
+        let options = self.database.options.dynamodb.as_ref();
+        if options.is_some_and(|it| it.encrypted_disks) {
+            Cow::Owned(table::on_encrypted_disks(table))
+        } else {
+            Cow::Borrowed(table)
+        }
+    }
+
+    async fn list_insights(&self, list: &ListInsights, call: Call<'_>) -> Result<String, Failure> {
+        if let Some(name) = &list.table {
+            let table = self.existing(call, name).await?;
+            return Ok(list.response([&table.value]));
+        }
+        let (tables, _) = self.visible_tables(call, "", usize::MAX).await?;
+        Ok(list.response(tables.iter().map(|it| &it.value)))
+    }
+
+    async fn update_insights(
+        &self,
+        update: &UpdateInsights,
+        call: Call<'_>,
+    ) -> Result<String, Failure> {
+        let (name, options) = (&update.name, self.database.options.dynamodb.as_ref());
+        if !options.is_some_and(|it| it.is_local) {
+            self.database
+                .permit(call, Some(name.as_str()), Right::Admin)?;
+            return Err(off::no_insights().into());
+        }
+        let change = |table: &mut Table| update.apply(table);
+        self.change(name, &change, &table::not_found, call).await?;
+        Ok(update.response())
     }
 
     fn update_table(&self, update: &UpdateTable, table: &mut Table) -> Result<(), Error> {
@@ -277,7 +343,7 @@ impl Service {
         let now_millis = self.database.now_millis();
         Ok(response_in(
             operation,
-            &table.value,
+            &self.shown(&table.value),
             before,
             &sizes,
             region,
@@ -330,8 +396,7 @@ impl Service {
             }
             let has_new_features = next.features != entry.value.features;
             if has_new_features {
-                admin
-                    .check_level(next.features.level(), call.deadline)
+                self.complete(admin, &mut next.features, &entry.value.features, call)
                     .await?;
                 if admin.has_lost_features(&entry.value, call.deadline).await? {
                     let message = "The table's indexes, stream or expiry are changing: try again";
