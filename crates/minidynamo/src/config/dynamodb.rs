@@ -5,7 +5,10 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
+use std::time::Duration;
 
+use model::Level;
+use model::level::COMPATIBLE_WITH;
 use model::limits::{MAX_SHARDS, REPLICAS};
 use router::{AccessKeys, DynamoDb, Sources};
 use serde::{Deserialize, Serialize};
@@ -13,7 +16,10 @@ use serde::{Deserialize, Serialize};
 use super::address;
 use super::defaults::DYNAMODB_LISTEN;
 use crate::failure::Failure;
-use crate::{folder, number};
+use crate::{duration, folder, number};
+
+/// Half of the time for which a stream keeps its records.
+const MAX_SHARD_AGE_SECONDS: u64 = 12 * 3600;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
 #[group(id = "dynamodb_settings")]
@@ -85,6 +91,35 @@ pub struct Settings {
     )]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub eventual_as_strong: Option<bool>,
+    /// Declare that you have encrypted all disks, so that tables may report encryption
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    #[arg(env = "MINIDYNAMO_ENCRYPTED_DISKS", hide_env = true)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub encrypted_disks: Option<bool>,
+    /// Close the shards of new streams at this age: 1s to 12h. AWS has about 4h [default: 0, never]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    #[arg(env = "MINIDYNAMO_STREAM_SHARD_AGE", hide_env = true)]
+    #[serde(serialize_with = "duration::text::serialize")]
+    #[serde(deserialize_with = "duration::text::deserialize_any")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stream_shard_age: Option<Duration>,
+}
+
+/// Checks `--stream-shard-age` for a process that announces this level.
+pub(crate) fn stream_shard_age(given: Option<Duration>, level: Level) -> Result<Duration, Failure> {
+    let age = given.unwrap_or_default();
+    if age.subsec_nanos() != 0 || age.as_secs() > MAX_SHARD_AGE_SECONDS {
+        return Err(Failure::usage(
+            "--stream-shard-age must be whole seconds from 1s to 12h, or 0 for never",
+        ));
+    }
+    if !age.is_zero() && level < Level::FORMAT_5 {
+        return Err(Failure::usage(format!(
+            "--stream-shard-age (stream_shard_age in a file) would close the way back that \
+             {COMPATIBLE_WITH} keeps: leave it out until the upgrade is finished"
+        )));
+    }
+    Ok(age)
 }
 
 /// An address, or `off`.
@@ -185,6 +220,7 @@ impl Settings {
             default_shards: self.default_shards,
             default_replicas: self.default_replicas,
             eventual_as_strong: self.eventual_as_strong.unwrap_or(false),
+            encrypted_disks: self.encrypted_disks.unwrap_or(false),
             sources: Sources {
                 any_host: insecure,
                 pages: Vec::new(),
@@ -233,6 +269,23 @@ mod tests {
         assert_eq!(options(Some(PUBLIC), LOCAL, true, false), Ok(()));
         assert_eq!(options(Some("10.0.0.1:8000"), PUBLIC, true, false), Err(2));
         assert_eq!(options(Some("10.0.0.1:8000"), PUBLIC, true, true), Ok(()));
+    }
+
+    #[test]
+    fn a_shard_age_has_whole_seconds_up_to_12_hours_and_no_way_back() {
+        let (old, new) = (Level::REGIONS, Level::CURRENT);
+        for (text, level, seconds) in [
+            ("0", old, Some(0)),
+            ("4h", old, None),
+            ("1s", new, Some(1)),
+            ("12h", new, Some(43_200)),
+            ("43201s", new, None),
+            ("1500ms", new, None),
+        ] {
+            let file: Settings = toml::from_str(&format!("stream_shard_age = '{text}'")).unwrap();
+            let age = stream_shard_age(file.stream_shard_age, level);
+            assert_eq!(age.ok(), seconds.map(Duration::from_secs), "{text}");
+        }
     }
 
     #[test]

@@ -191,6 +191,8 @@ mod tests {
                 default_replicas: Some(3),
                 fresh_index_reads: Some(true),
                 eventual_as_strong: Some(true),
+                encrypted_disks: Some(true),
+                stream_shard_age: Some(Duration::ZERO),
             },
             backup: backup::Settings {
                 store: Some(String::new()),

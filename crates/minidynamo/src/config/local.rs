@@ -62,6 +62,10 @@ pub struct Args {
     /// Log requests for items that take this long, for example 100ms
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_positive)]
     pub slow_requests: Option<Duration>,
+    /// Close the shards of new streams at this age: 1s to 12h. AWS has about 4h [default: 0, never]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    #[arg(env = "MINIDYNAMO_STREAM_SHARD_AGE", hide_env = true)]
+    pub stream_shard_age: Option<Duration>,
     /// The flags for tests.
     #[command(flatten)]
     pub tests: super::controls::Flags,

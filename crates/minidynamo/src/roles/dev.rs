@@ -198,6 +198,7 @@ pub(super) struct Plan {
     /// `None`: tests can't control it.
     pub(super) controls: Option<ControlSettings>,
     pub(super) fresh_index_reads: bool,
+    pub(super) stream_shard_age: Duration,
     /// See [`router::Options::recent_writes`]. `None`: the default.
     pub(super) recent_writes: Option<usize>,
     /// See [`router::Options::split_bytes`].
@@ -257,11 +258,12 @@ impl Plan {
         let sessions = |hosts| Sessions::new(hosts, None, zookeeper, &security);
         let nodes = count(settings.nodes, defaults.nodes);
         let machine = Machine::this().shared_by(nodes);
+        let level = config::compatibility::level()?;
         let plan = Self {
             nodes,
             routers: count(settings.routers, defaults.routers),
             data: settings.data_dir.clone().map_or(Data::Temporary, directory),
-            level: config::compatibility::level()?,
+            level,
             seed: settings.seed.clone().unwrap_or_default(),
             parameters: settings.parameter.clone().unwrap_or_default(),
             replaces_jar: false,
@@ -270,6 +272,7 @@ impl Plan {
             dynamodb: dynamodb.options_for(listen, security.certificates().is_some())?,
             security: Arc::new(security),
             fresh_index_reads: dynamodb.fresh_index_reads.unwrap_or(true),
+            stream_shard_age: dynamodb::stream_shard_age(dynamodb.stream_shard_age, level)?,
             stores: backup::Stores::default(),
             functions: None,
             controls: None,
@@ -376,6 +379,7 @@ impl Dev {
                 options.timing.coordination_backoff.0 = POLL;
             }
             options.fresh_index_reads = plan.fresh_index_reads;
+            options.stream_shard_age = plan.stream_shard_age;
             options.recent_writes = plan.recent_writes.unwrap_or(options.recent_writes);
             options.split_bytes = plan.split_bytes;
             options.slow_log = plan.slow_requests.map(router::SlowLog::new);

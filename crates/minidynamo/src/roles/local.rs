@@ -32,11 +32,12 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     };
     let listen = SocketAddr::from((host, args.port));
     check_port(listen)?;
+    let level = compatibility::level()?;
     let plan = Plan {
         nodes: 1,
         routers: 1,
         data,
-        level: compatibility::level()?,
+        level,
         seed: args.seed.clone(),
         parameters: args.parameter.clone(),
         replaces_jar: args.jar.is_some(),
@@ -68,6 +69,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
                 .settings(!args.in_memory, &args.seed, &args.parameter),
         ),
         fresh_index_reads: true,
+        stream_shard_age: dynamodb::stream_shard_age(args.stream_shard_age, level)?,
         recent_writes: Some(1 << 14),
         split_bytes: 0,
         slow_requests: args.slow_requests,

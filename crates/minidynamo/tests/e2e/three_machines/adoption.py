@@ -36,6 +36,8 @@ def check_release(lab, package):
 def adopt(lab):
     with patch.dict(lab.settings, clear=True):
         lab.refuses("the inventory lacks backup.store")
+    lab.refuses("until the upgrade is finished")
+    del lab.settings["dynamodb"]
     play_under_load(lab, "an adoption with an upgrade")
     check_release(lab, lab.package)
     assert lab.status()["upgrade"] == "reversible"
