@@ -491,6 +491,15 @@ pub fn page(items: Result<Items, ReadError>, read: &Read) -> ShardResult {
                 configured.map_or(Response::Progress(None), answer)
             })
         }
+        Read::Links { stream, .. } => items.links(*stream).map(Box::new).map(Response::Links),
+        Read::LinkChanges {
+            stream,
+            link,
+            after,
+            limit,
+            ..
+        } => (items.link(*stream, *link, *after, *limit as usize))
+            .map(|page| page.map_or(Response::NoLink, Response::Changes)),
         Read::ChangeLog { after, last } => items.change_log(*after, *last).map(Response::Changes),
         Read::Collection { key, .. } => items.collection_bytes(key).map(Response::Collection),
         Read::Commits { after } => items.commits(*after),

@@ -4,13 +4,14 @@
 //! |---|---|
 //! | `feed` | sends its changes to an index table, fills a new one, and compares it with the items |
 //! | `settle` | records what the index tables have confirmed, and trims the change log. A follower does that if its own space is short |
+//! | `roll` | closes the shards of a stream by age |
 //! | `expiry` | searches for expired items |
 //!
 //! These tasks only read the applied state and send [commands](model::Upkeep). The shards decide
 //! what a command does, and every command may be repeated or late. So a task can end at any moment,
 //! and does no harm on a node that no longer leads.
 //!
-//! An idle shard's tasks sleep until their next trim, expiry or comparison, or until they are woken:
+//! An idle shard's tasks sleep until their next trim, roll, expiry or comparison, or until they are woken:
 //!
 //! | event | wakes |
 //! |---|---|
@@ -25,6 +26,7 @@ mod census;
 mod expiry;
 mod feed;
 mod links;
+mod roll;
 mod settle;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,7 +37,6 @@ use std::time::Duration;
 
 use environment::{Duties, join_all};
 use futures::FutureExt;
-use futures::future::Either;
 use model::{Shard, ShardId, TableId};
 use shard::{Configured, ReadHandle};
 use tokio::time::Instant;
@@ -58,6 +59,14 @@ const JUMP_MILLIS: u64 = 500;
 enum Duty {
     Changes { version: u64, fed: Vec<TableId> },
     Expiry { attribute: String },
+    Roll { stream: u64, age_millis: u64 },
+}
+
+/// What the task of a [`Duty`] begins with.
+enum Work<'a> {
+    Changes(&'a Configured),
+    Expiry(&'a str),
+    Roll(u64, u64),
 }
 
 /// Starts, wakes and ends the tasks of the shards.
@@ -188,24 +197,35 @@ impl Dispatcher {
             }
             return;
         };
-        let changes = configured.map(|it| {
+        let roll = configured.as_ref().and_then(|it| {
+            let stream = it.schema.features.stream()?;
+            let (stream, age_millis) = (stream.id, stream.shard_age_millis?);
+            Some((
+                Duty::Roll { stream, age_millis },
+                Work::Roll(stream, age_millis),
+            ))
+        });
+        let changes = configured.as_ref().map(|it| {
             let fed = it.fed_indexes().map(|feed| feed.table).collect();
             let version = it.schema.features.version;
-            (Duty::Changes { version, fed }, Either::Left(it))
+            (Duty::Changes { version, fed }, Work::Changes(it))
         });
         let table = self.tables.get(&shard.table);
         let expiry = table.and_then(|it| it.features.expiry.as_ref()).map(|it| {
             let attribute = it.clone();
-            (Duty::Expiry { attribute }, Either::Right(it))
+            (Duty::Expiry { attribute }, Work::Expiry(it))
         });
         let duties = self.led.entry(shard).or_default();
-        duties.set(changes.into_iter().chain(expiry), |_, work| {
+        duties.set(changes.into_iter().chain(expiry).chain(roll), |_, work| {
             let (links, reader) = (Arc::clone(links), reader.clone());
             match work {
-                Either::Left(configured) => lead(links, reader, configured).boxed(),
-                Either::Right(attribute) => Arc::clone(&self.searches)
-                    .run(links, reader, attribute.clone())
+                Work::Changes(configured) => lead(links, reader, configured.clone()).boxed(),
+                Work::Expiry(attribute) => Arc::clone(&self.searches)
+                    .run(links, reader, attribute.to_owned())
                     .boxed(),
+                Work::Roll(stream, age_millis) => {
+                    roll::run(links, reader, stream, age_millis).boxed()
+                }
             }
         });
     }

@@ -3,24 +3,26 @@
 //! | DynamoDB's | here |
 //! |---|---|
 //! | a stream's label | the time in [`Stream::id`] |
-//! | a shard of the stream | a shard of the table, or one that has split |
+//! | a shard of the stream | a shard of the table, or one that has split. With a shard age, a [link](model::link) |
 //! | a sequence number | the position in the shard's change log |
 //! | an iterator | text with all that the next read needs, so that any router can continue |
 
+mod links;
 mod proof;
 mod records;
 mod search;
 mod shards;
 
-use model::{Features, Stream, Table, TableName};
+use model::{Fate, Features, LinkId, Stream, Table, TableName};
 use serde_json::{Value, json};
 
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
 use crate::{Error, Exception, Region, member, table, table_name, time};
 
+pub use links::{LinkList, ListedLink};
 pub use proof::{Mark, Proof};
-pub use records::{GetRecords, GetShardIterator, no_such_shard};
+pub use records::{GetRecords, GetShardIterator, no_such_shard, trimmed};
 pub use search::TimeSearch;
 pub use shards::{DescribeStream, ListStreams};
 
@@ -110,6 +112,7 @@ impl StreamSpecification {
                     old_image,
                     new_image,
                     disabled: None,
+                    shard_age_millis: None,
                 });
                 Ok(())
             }
@@ -212,15 +215,31 @@ fn label(stream: &Stream) -> String {
     time::format(stream.id / 1000, ["-", ":"], &millis)
 }
 
-/// The id that the shard with this number has in the stream.
+/// The id of all that the shard with this number has written to the stream. It is valid even if the
+/// stream lists links.
 pub fn shard_id(stream: &Stream, number: u32) -> String {
-    format!("shardId-{:020}-{number:08x}", stream.id)
+    link_id(LinkId {
+        millis: stream.id,
+        shard: number,
+    })
 }
 
-/// The inverse of [`shard_id`].
-fn shard_number(stream: &Stream, id: &str) -> Option<u32> {
-    let number = u32::from_str_radix(id.rsplit('-').next()?, 16).ok()?;
-    (shard_id(stream, number) == id).then_some(number)
+fn link_id(LinkId { millis, shard }: LinkId) -> String {
+    format!("shardId-{millis:020}-{shard:08x}")
+}
+
+/// The inverse of both: the number of the shard, and the link if the id names one.
+fn parse_shard_id(stream: &Stream, id: &str) -> Option<(u32, Option<LinkId>)> {
+    let (millis, shard) = id.strip_prefix("shardId-")?.split_once('-')?;
+    let (millis, shard) = (millis.parse().ok()?, u32::from_str_radix(shard, 16).ok()?);
+    let (link, is_link) = (LinkId { millis, shard }, millis != stream.id);
+    let is_valid = link_id(link) == id && (!is_link || stream.shard_age_millis.is_some());
+    is_valid.then_some((shard, is_link.then_some(link)))
+}
+
+/// Whether a stream may have this shard. Only the data nodes know whether an unlisted child exists.
+fn may_exist(table: &Table, shard: u32) -> bool {
+    table.continuing(shard).is_some() || table.fate(shard) == Fate::Unlisted
 }
 
 /// It ends with the shard's number, so that it is unique in its stream.
@@ -269,6 +288,7 @@ mod tests {
                 old_image: false,
                 new_image: false,
                 disabled: None,
+                shard_age_millis: None,
             };
             assert_eq!(label(&stream), text);
         }

@@ -196,6 +196,13 @@ impl Progress {
     }
 }
 
+impl StreamRange {
+    /// The position before its oldest change that is not trimmed, or its end.
+    pub fn before_oldest(&self, trimmed: u64) -> u64 {
+        self.after.max(trimmed).min(self.last.unwrap_or(u64::MAX))
+    }
+}
+
 impl Feed {
     /// Whether the index table may still lack the change at this position, and will get it.
     pub fn needs(&self, position: u64) -> bool {

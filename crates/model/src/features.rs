@@ -4,6 +4,7 @@
 //! through their logs ([`Upkeep::Configure`](crate::Upkeep::Configure)).
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 use items::{EncodedItem, KeySchema, View};
@@ -42,6 +43,9 @@ pub type Sections = BTreeMap<Level, Bytes>;
 
 /// The section of [`Level::VECTORS`]: each vector index with its position in [`Features::global`].
 type VectorSection = Vec<(usize, GlobalIndex, Vector)>;
+
+/// The section of [`Level::LINKS`]: the id and the shard age of each stream that has one.
+type AgeSection = Vec<(u64, u64)>;
 
 fn without_vector_indexes<S: Serializer>(all: &[GlobalIndex], to: S) -> Result<S::Ok, S::Error> {
     let plain: Vec<_> = all.iter().filter(|it| it.index.vector.is_none()).collect();
@@ -83,6 +87,9 @@ pub struct Stream {
     pub new_image: bool,
     /// The version of the features that disabled it.
     pub disabled: Option<u64>,
+    /// The age at which its [links](crate::link) close. It never changes, and is encoded in a section.
+    #[serde(skip)]
+    pub shard_age_millis: Option<u64>,
 }
 
 /// What a shard knows about its table.
@@ -114,12 +121,27 @@ impl Features {
                 self.global.insert(position.min(self.global.len()), global);
             }
         }
+        if let Some(Ok(ages)) = sections.get(&Level::LINKS).map(codec::decode::<AgeSection>) {
+            sections.remove(&Level::LINKS);
+            for stream in &mut self.streams {
+                let found = ages.iter().find(|(id, _)| *id == stream.id);
+                stream.shard_age_millis = found.map(|(_, age)| *age);
+            }
+        }
         Self { sections, ..self }
+    }
+
+    /// Gives this shard age to a stream that `before` lacks. Zero stands for none.
+    pub fn close_new_stream_by_age(&mut self, before: &Self, age: Duration) {
+        let is_new = |it: &&mut Stream| before.streams.iter().all(|old| old.id != it.id);
+        if let Some(stream) = self.streams.last_mut().filter(is_new) {
+            stream.shard_age_millis = (!age.is_zero()).then_some(age.as_millis() as u64);
+        }
     }
 
     /// Whether [`Features::with_sections`] could not decode a section that this version knows.
     pub fn has_damaged_section(&self) -> bool {
-        self.sections.contains_key(&Level::VECTORS)
+        self.sections.contains_key(&Level::VECTORS) || self.sections.contains_key(&Level::LINKS)
     }
 
     /// The sections to store or send beside the features.
@@ -137,6 +159,11 @@ impl Features {
         if !indexes.is_empty() {
             sections.insert(Level::VECTORS, codec::encode(&indexes));
         }
+        let age = |it: &Stream| Some((it.id, it.shard_age_millis?));
+        let ages: AgeSection = self.streams.iter().filter_map(age).collect();
+        if !ages.is_empty() {
+            sections.insert(Level::LINKS, codec::encode(&ages));
+        }
         sections
     }
 
@@ -151,6 +178,9 @@ impl Features {
     pub(crate) fn take_additions(&mut self) -> (Backups, Sections) {
         let sections = self.encode_sections();
         self.sections.clear();
+        for stream in &mut self.streams {
+            stream.shard_age_millis = None;
+        }
         self.global.retain(|it| it.index.vector.is_none());
         (std::mem::take(&mut self.backups), sections)
     }

@@ -50,6 +50,8 @@ impl Level {
     pub const REGIONS: Self = Self(13);
     /// The process can't go back to 0.4.0.
     pub const FORMAT_5: Self = Self(14);
+    /// Stream shards can close by age. Shards note which trimmed changes were no records.
+    pub const LINKS: Self = Self::FORMAT_5;
     /// The level of this version.
     pub const CURRENT: Self = Self::FORMAT_5;
     /// The level of [`LAST_RELEASE`].

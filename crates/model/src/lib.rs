@@ -5,6 +5,7 @@
 //! * stored [items](item) and [timestamps](timestamp)
 //! * [tables](table) with their placement, their [splits](split), and [addresses](address)
 //! * a table's [features], its [indexes](index), and the [changes](change) of its items
+//! * the [links](link) of streams whose shards close by age
 //! * [vector] indexes, and a [search] in them
 //! * the [archives](archive) of its backups
 //! * [operations](operation) on a shard and their [responses](response)
@@ -28,6 +29,7 @@ pub mod job;
 pub mod key;
 pub mod level;
 pub mod limits;
+pub mod link;
 pub mod operation;
 pub mod request;
 pub mod response;
@@ -52,6 +54,7 @@ pub use index::{Index, Projected};
 pub use item::{Intent, Item, Lsn};
 pub use key::{Key, KeyHash};
 pub use level::Level;
+pub use link::{Chain, Link, LinkId};
 pub use operation::{
     Action, Command, Condition, Consistency, EncodedCommand, Image, IndexSource, InvalidOperation,
     Operation, Partition, Read, Returns, Scan, Select, Update, Upkeep, Write,

@@ -67,6 +67,8 @@ pub const MAX_INDEX_KEY_BYTES: usize = 4 * (MAX_KEY_BYTES + MAX_SORT_KEY_BYTES);
 pub const MAX_COLLECTION_BYTES: u64 = 10 << 30;
 /// How long a stream keeps a change, in milliseconds.
 pub const STREAM_MILLIS: u64 = 24 * 3600 * 1000;
+/// While a [`Chain`](crate::Chain) has this many links, none closes by age.
+pub const MAX_LINKS: usize = 1000;
 
 /// How long a shard remembers a write's identity, in milliseconds by the clocks of its leaders.
 pub const REQUEST_WINDOW_MILLIS: u64 = 120_000;

@@ -23,8 +23,8 @@ use serde::{Deserialize, Serialize};
 use crate::codec::{self, Malformed};
 use crate::key::InvalidKey;
 use crate::{
-    CommitId, Decision, HashRange, Key, Level, Participant, RequestId, Search, Timestamp, Token,
-    TransactionId, limits,
+    CommitId, Decision, HashRange, Key, Level, LinkId, Participant, RequestId, Search, Timestamp,
+    Token, TransactionId, limits,
 };
 
 pub use upkeep::Upkeep;
@@ -131,6 +131,26 @@ pub enum Read {
     Search {
         /// Which entries.
         search: Box<Search>,
+        /// How recent the result must be.
+        consistency: Consistency,
+    },
+    /// Reads the links of a stream whose shards close by age.
+    Links {
+        /// See [`Stream::id`](crate::Stream::id).
+        stream: u64,
+        /// How recent the result must be.
+        consistency: Consistency,
+    },
+    /// [`Read::Changes`] for one link. Its last page is empty.
+    LinkChanges {
+        /// See [`Stream::id`](crate::Stream::id).
+        stream: u64,
+        /// A link of this shard, or of an ancestor with the same source.
+        link: LinkId,
+        /// Starts after this position, or with the oldest change.
+        after: Option<u64>,
+        /// The maximum number of changes.
+        limit: u32,
         /// How recent the result must be.
         consistency: Consistency,
     },
@@ -550,7 +570,9 @@ impl Read {
             Self::Search { search, .. } => search.check()?,
             Self::Changes { .. }
             | Self::ChangesOf { .. }
+            | Self::LinkChanges { .. }
             | Self::ProgressOf { .. }
+            | Self::Links { .. }
             | Self::Progress { .. }
             | Self::ChangeLog { .. }
             | Self::Prepared
@@ -568,7 +590,9 @@ impl Read {
             | Self::Search { consistency, .. }
             | Self::Changes { consistency, .. }
             | Self::ChangesOf { consistency, .. }
+            | Self::LinkChanges { consistency, .. }
             | Self::ProgressOf { consistency, .. }
+            | Self::Links { consistency, .. }
             | Self::Collection { consistency, .. }
             | Self::Progress { consistency } => *consistency,
             Self::TransactGet { .. }
@@ -602,7 +626,9 @@ impl Read {
         | Self::Search { consistency, .. }
         | Self::Changes { consistency, .. }
         | Self::ChangesOf { consistency, .. }
+        | Self::LinkChanges { consistency, .. }
         | Self::ProgressOf { consistency, .. }
+        | Self::Links { consistency, .. }
         | Self::Collection { consistency, .. }
         | Self::Progress { consistency } = self
             && *consistency == Consistency::Eventual
@@ -619,6 +645,7 @@ impl Read {
             | Self::TransactGet { .. }
             | Self::Progress { .. }
             | Self::ProgressOf { .. }
+            | Self::Links { .. }
             | Self::Collection { .. }
             | Self::Prepared => 0,
             Self::Search { search, .. } => search.usual_bytes(),
@@ -626,6 +653,7 @@ impl Read {
             | Self::IndexScan { .. }
             | Self::Changes { .. }
             | Self::ChangesOf { .. }
+            | Self::LinkChanges { .. }
             | Self::ChangeLog { .. }
             | Self::Commits { .. } => limits::MAX_PAGE_BYTES + limits::MAX_ITEM_BYTES,
         }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec::{self, Malformed};
 use crate::{
-    Backups, CancellationReason, ChangePage, Closed, Cursor, Hit, KeptCommit, Key, Lsn,
+    Backups, CancellationReason, Chain, ChangePage, Closed, Cursor, Hit, KeptCommit, Key, Lsn,
     PreparedList, Progress, Rounds, Scan, Schema, Sections, Select, TokenUse, TransactionId,
     TransactionState, limits,
 };
@@ -83,6 +83,10 @@ pub enum Response {
         /// Further hits were left out because of [`Search::max_bytes`](crate::Search::max_bytes).
         is_cut: bool,
     },
+    /// Answers [`Read::Links`](crate::Read::Links). The chain is empty until the replica has the stream.
+    Links(Box<(Chain, Progress)>),
+    /// Answers [`Read::LinkChanges`](crate::Read::LinkChanges) if the link was dropped, or never existed.
+    NoLink,
 }
 
 /// The result of a write that asked for more than a version.

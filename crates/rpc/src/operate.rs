@@ -79,6 +79,7 @@ fn no_room(result: OperationResult) -> Error {
             | Response::Items(_)
             | Response::Page(_)
             | Response::Changes(_)
+            | Response::Links(_)
             | Response::Nearest { .. }
             | Response::FailedFor(_)
             | Response::Rejected(_),

@@ -144,13 +144,14 @@ impl List<'_> {
                     self.record(&Derived::Commit(*commit));
                 }
             }
+            Upkeep::Roll { stream, .. } => self.record(&Derived::Links(*stream)),
+            Upkeep::Settle { .. } => self.record(&Derived::Hidden),
             Upkeep::CloseRound { .. } => self.record(&Derived::Rounds),
             Upkeep::ComparedAfter { table, .. } => self.record(&Derived::ComparedAfter(*table)),
             Upkeep::Configure(_)
             | Upkeep::ConfigureWithBackups(..)
             | Upkeep::ConfigureWithSections(..)
             | Upkeep::Split { .. }
-            | Upkeep::Settle { .. }
             | Upkeep::Compared { .. }
             | Upkeep::Close { .. } => {}
         }

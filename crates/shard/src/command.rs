@@ -17,13 +17,14 @@ use serde::Deserialize;
 
 /// The format number, the first byte of every payload, and the level whose rules it stands for. All
 /// have the same layout.
-const FORMATS: [(u8, Level); 4] = [
-    (FORMAT, Level::LASTING_CLOSE),
+const FORMATS: [(u8, Level); 5] = [
+    (FORMAT, Level::LINKS),
+    (7, Level::LASTING_CLOSE),
     (6, Level::CHEAP_TOKENS),
     (5, Level::WIDER_LIMITS),
     (OLD_FORMAT, Level::FEATURES),
 ];
-const FORMAT: u8 = 7;
+const FORMAT: u8 = 8;
 const OLD_FORMAT: u8 = 4;
 /// How long entries of [`OLD_FORMAT`] keep responses, in milliseconds.
 const OLD_RESPONSE_MILLIS: u64 = 30_000;
@@ -136,7 +137,7 @@ mod tests {
         let batch = CommandBatch {
             now_millis: 300,
             commands: commands.into(),
-            level: Level::LASTING_CLOSE,
+            level: Level::LINKS,
         };
         assert_eq!(CommandBatch::decode(&payload), Ok(batch));
         for end in 0..payload.len() {
@@ -152,6 +153,7 @@ mod tests {
             (Level::FEATURES, 4),
             (Level::WIDER_LIMITS, 5),
             (Level::CHEAP_TOKENS, 6),
+            (Level::LASTING_CLOSE, 7),
         ] {
             let older = CommandBatch::encode_for(level, 300, &commands);
             assert_eq!((older[0], older.slice(1..)), (format, newest.slice(1..)));

@@ -29,6 +29,7 @@
 //! | `configured` | the shard's copy of its table's keys and features |
 //! | `derived` | local indexes and the change log |
 //! | `upkeep` | the commands for indexes, streams and expiry |
+//! | [`links`] | closes the shards of a stream by age |
 //! | `commits` | keeps commits for as long as another shard may need them |
 //! | `archiving` | the timestamps that backups are cut by, and the writes of a restore |
 //! | `split` | copies the state into two children, and retires the shard |
@@ -76,6 +77,7 @@ pub mod content;
 mod derived;
 mod error;
 mod evaluate;
+pub mod links;
 pub mod outcome;
 pub mod read;
 mod responses;

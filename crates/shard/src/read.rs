@@ -25,6 +25,7 @@
 
 mod items;
 mod page;
+mod stream;
 mod trial;
 
 use std::collections::BTreeMap;

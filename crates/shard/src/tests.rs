@@ -9,6 +9,7 @@ mod commits;
 mod counts;
 mod determinism;
 mod features;
+mod links;
 mod model_based;
 #[cfg(feature = "mutants")]
 mod noticed;

@@ -82,6 +82,11 @@ impl Step<'_> {
                     rounds,
                 ));
             }
+            Upkeep::Roll {
+                stream,
+                open,
+                agreed_millis,
+            } => self.roll(stream, open, agreed_millis)?,
             Upkeep::Release(commits) => self.release(commits)?,
             Upkeep::Load {
                 source,
@@ -204,6 +209,7 @@ impl Step<'_> {
                 .collect(),
             streams.collect(),
         );
+        self.configure_links(features, &old.streams, old.last)?;
         for Feed { table, .. } in old.feeds {
             if features.index_tables().all(|(id, _)| id != table) {
                 self.set_encoded(&Derived::ComparedAfter(table), None)?;
@@ -366,6 +372,8 @@ impl Step<'_> {
         // that, a leader that is behind has set it back, and the changes' own dates are right.
         let is_behind = self.meta.clock_millis < keep_from_millis && !mutant!(ResetAgesChanges);
         let mut stored = self.stored_changes(progress.trimmed);
+        let notes_hidden = self.level >= Level::LINKS && !progress.streams.is_empty();
+        let mut hidden: Option<(u64, u64)> = None;
         while progress.trimmed < progress.last {
             let position = progress.trimmed + 1;
             let (encoded, change) = self.change(position, &mut stored)?;
@@ -390,8 +398,19 @@ impl Step<'_> {
                 feed.fault = Some(IndexFault::Abandoned);
             }
             progress.bytes = progress.bytes.saturating_sub(encoded.len() as u64);
+            if notes_hidden && matches!(change.cause, Cause::Backfill(_)) {
+                if hidden.is_none() {
+                    hidden = self.record(&Derived::Hidden)?;
+                }
+                let run = hidden
+                    .filter(|(_, last)| *last == progress.trimmed || mutant!(HiddenSpansRecord));
+                hidden = Some((run.map_or(progress.trimmed, |(after, _)| after), position));
+            }
             progress.trimmed = position;
             self.exchange(&Derived::Change(position), Some(&encoded), None);
+        }
+        if hidden.is_some() {
+            self.set(&Derived::Hidden, hidden.as_ref())?;
         }
         if let Some(taken) = self.progress() {
             *taken = progress;

@@ -99,6 +99,7 @@ mod tests {
             old_image: false,
             new_image: false,
             disabled: None,
+            shard_age_millis: None,
         };
         let removal = |cause| Change {
             millis: 0,

@@ -2479,6 +2479,72 @@ catalogue! {
         needs: "a split with a stream",
         caught_by: Soak("proofs"),
     }
+    LinkReadsPastEnd "link-reads-past-end" {
+        mistake: "A closed link also has the changes of its children.",
+        violates: "a consumer gets each change once",
+        needs: "a write after a link has closed",
+        caught_by: Test("shard"),
+    }
+    UnknownLinkEnds "unknown-link-ends" {
+        mistake: "A replica that lacks a new link says that it does not exist.",
+        violates: "lag ends no stream shard",
+        needs: "a read from a follower just after a link has closed",
+        caught_by: Test("shard"),
+    }
+    LinkTimeFalls "link-time-falls" {
+        mistake: "A link's id has an earlier time than its parent's.",
+        violates: "parents are listed first",
+        needs: "clocks that go back",
+        caught_by: Test("shard"),
+    }
+    RollWaitsForFuture "roll-waits-for-future" {
+        mistake: "A link that was opened in the future stays open until then.",
+        violates: "stream shards close by age",
+        needs: "clocks that go back",
+        caught_by: Test("shard"),
+    }
+    RollRepeats "roll-repeats" {
+        mistake: "A repeated command closes the next link too.",
+        violates: "a stream shard stays open for its age",
+        needs: "a command that arrives twice",
+        caught_by: Test("shard"),
+    }
+    LinkDroppedEarly "link-dropped-early" {
+        mistake: "An old link is dropped although it still has records.",
+        violates: "a stream hides no record silently",
+        needs: "a change log that is trimmed late",
+        caught_by: Test("shard"),
+    }
+    ChildKeepsTime "child-keeps-time" {
+        mistake: "The link of a split's child has its parent's time.",
+        violates: "the id of a stream shard has its time of birth",
+        needs: "a split with a shard age",
+        caught_by: Test("shard"),
+    }
+    SeedKeepsLinks "seed-keeps-links" {
+        mistake: "A recovered shard continues the links of the lost one.",
+        violates: "a stream hides no record silently",
+        needs: "a recovery with a shard age",
+        caught_by: Test("shard"),
+    }
+    HiddenSpansRecord "hidden-spans-record" {
+        mistake: "A trimmed record between the copies of a backfill counts as one of them.",
+        violates: "a stream hides no record silently",
+        needs: "a write during a backfill, and a reader that is a day late",
+        caught_by: Test("shard"),
+    }
+    RollUnasked "roll-unasked" {
+        mistake: "A leader closes a link by its own clock alone.",
+        violates: "the id of a stream shard has its time of birth",
+        needs: "a leader whose clock is ahead",
+        caught_by: Ci("closing-shards", "links-have-their-time"),
+    }
+    SyncGetsLinks "sync-gets-links" {
+        mistake: "The `sync` of an older version gets links, and waits for a second child of each.",
+        violates: "`sync` reports that it has caught up",
+        needs: "an older `sync` and a shard age",
+        caught_by: Test("dynamodb"),
+    }
     StreamParentStaysOpen "stream-parent-stays-open" {
         mistake: "A parent's stream shard also has the changes of its lower child.",
         violates: "a consumer gets each change once",

@@ -86,6 +86,7 @@ pub struct Cluster {
     /// `None` unless the drill has a trigger.
     pub(crate) collector: Option<Arc<Collector>>,
     has_jobs: bool,
+    shard_age: Option<Duration>,
     /// The fewest replicas that a table of the workload has.
     fewest_replicas: Option<u32>,
     is_large: bool,
@@ -158,6 +159,7 @@ impl Cluster {
             backup_store: has_store.then(store).map(Arc::new),
             fewest_replicas: scenario.workload.tables.iter().map(|it| it.replicas).min(),
             has_jobs: scenario.workload.jobs,
+            shard_age: scenario.workload.links.map(|_| crate::workload::SHARD_AGE),
             is_large: scenario.is_large(),
             regions,
             split_bytes: splits.map_or(router::DEFAULT_SPLIT_BYTES, |it| it.bytes),
@@ -319,6 +321,7 @@ impl Cluster {
         let Some(host) = self.hosts.get_mut(&id) else {
             return;
         };
+        let shard_age = self.shard_age;
         let (timing, in_flight) = (self.timing.clone(), self.in_flight.clone());
         let (backup_store, has_jobs) = (self.backup_store.clone(), self.has_jobs);
         let has_only_copy = self.fewest_replicas == Some(1);
@@ -332,6 +335,7 @@ impl Cluster {
             options.functions = functions.map(|it| it as _).or(collector.map(|it| it as _));
             options.environment = environment;
             options.fresh_index_reads = true;
+            options.stream_shard_age = shard_age.unwrap_or_default();
             options.allow_single_replica = has_only_copy;
             options.dynamodb = Some(router::DynamoDb::new(id.at(DYNAMODB_PORT)));
             if has_jobs {

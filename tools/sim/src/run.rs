@@ -355,6 +355,9 @@ impl<'a> Run<'a> {
             let split = |splits| Some(worker(9000)?.split_shards(splits, witness));
             let splits = workload.splits.and_then(split);
             let diary = workload.diary.then(|| worker(9001)).flatten();
+            let links = workload
+                .links
+                .and_then(|it| Some(worker(9003)?.watch_links(it)));
             let batches = workload.audits_batches.then(|| worker(9002)).flatten();
             let backups = users.zip(auditor.as_mut());
             let backups = backups.map(|(users, auditor)| users.work(auditor));
@@ -382,6 +385,7 @@ impl<'a> Run<'a> {
                 futures::future::join_all(purge),
                 futures::future::join_all(splits),
                 futures::future::join_all(diary.map(Worker::keep_diary)),
+                futures::future::join_all(links),
                 futures::future::join_all(backups),
                 futures::future::join_all(jobs.map(Jobs::work)),
                 counters,
@@ -394,6 +398,9 @@ impl<'a> Run<'a> {
             }
             if let Some(replay) = replay {
                 first.audit_things(replay).await;
+            }
+            if let Some(table) = workload.links {
+                first.audit_links(table).await;
             }
             if let Some(functions) = &functions {
                 first.audit_triggers(functions).await;

@@ -16,6 +16,7 @@ mod features;
 mod items;
 mod jobs;
 mod large;
+mod links;
 mod neighbours;
 mod pulse;
 mod purge;
@@ -47,6 +48,7 @@ pub use self::distance::Course;
 pub use self::features::{Replay, SHARDS as FEATURE_SHARDS};
 pub use self::items::TABLE as ITEM_TABLE;
 pub use self::jobs::{BUCKET, Jobs};
+pub use self::links::SHARD_AGE;
 pub use self::purge::SHARDS as PURGE_SHARDS;
 use self::sdk::Sdk;
 pub use self::splits::Splits;
@@ -112,6 +114,8 @@ pub struct Workload {
     pub splits: Option<Splits>,
     /// A client reads a stream from its beginning again and again (see `workload::diary`).
     pub diary: bool,
+    /// Stream shards close by age, and a client watches those of this table (see `workload::links`).
+    pub links: Option<&'static str>,
     /// The number of large items that a client deletes from each of two tables with streams (see
     /// `workload::purge`).
     pub purged_items: u64,

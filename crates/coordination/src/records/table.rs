@@ -19,7 +19,7 @@
 //! | `settings_version` | only if the settings were changed |
 //! | `features`, `configured` | only with indexes, streams or expiry, or in a marked index table: what is wanted, and which version of it all shards have |
 //! | `backups` | only with an archive, or while the table is loading. The record then has format 2 |
-//! | `sections` | only if the features have some. The record then has format 3, or 4 with a vector index |
+//! | `sections` | only if the features have some. The record then has format 3, 4 with a vector index, or 6 with a stream whose shards close by age |
 //! | `starts` | only if the ranges are uneven: the first hash of each shard |
 //! | `numbers` | only if they are not 0, 1, 2 …: the number of each shard |
 //! | `versions` | only if a replica was replaced: the version of each shard's nodes |
@@ -50,6 +50,8 @@ const FORMAT_WITH_SECTIONS: u32 = 3;
 const FORMAT_WITH_VECTORS: u32 = 4;
 /// The format of a record with regions. An older router would let one region delete the table.
 const FORMAT_WITH_REGIONS: u32 = 5;
+/// The format of a record with a shard age. An older router would list other shards of the stream.
+const FORMAT_WITH_LINKS: u32 = 6;
 
 #[derive(Serialize, Deserialize)]
 struct Encoded {
@@ -104,7 +106,7 @@ impl Record for Table {
     }
 
     fn decode_content(data: &[u8]) -> Result<Self, RecordFault> {
-        let table = Self::try_from(from_json_up_to::<Encoded>(FORMAT_WITH_REGIONS, data)?)?;
+        let table = Self::try_from(from_json_up_to::<Encoded>(FORMAT_WITH_LINKS, data)?)?;
         if table.features.has_damaged_section() {
             return Err(RecordFault::Malformed(
                 "a section can't be decoded".to_owned(),
@@ -162,7 +164,9 @@ impl From<&Table> for Encoded {
         let backups = table.features.backups.clone();
         let sections = table.features.encode_sections();
         Self {
-            format: if has_regions(&table.settings) {
+            format: if sections.contains_key(&model::Level::LINKS) {
+                FORMAT_WITH_LINKS
+            } else if has_regions(&table.settings) {
                 FORMAT_WITH_REGIONS
             } else if sections.contains_key(&model::Level::VECTORS) {
                 FORMAT_WITH_VECTORS
@@ -317,6 +321,24 @@ mod tests {
             created_millis: 1_700_000_000_000,
             ..Table::new(TableId(0xaa), "people".parse().unwrap(), nodes)
         }
+    }
+
+    #[test]
+    fn only_a_new_stream_gets_a_shard_age_and_older_routers_leave_its_record_alone() {
+        let (mut table, age) = (table(1, 3, 3), std::time::Duration::from_secs(2));
+        table.features.streams.push(model::Stream {
+            id: 7,
+            old_image: false,
+            new_image: false,
+            disabled: None,
+            shard_age_millis: None,
+        });
+        for (before, format) in [(table.features.clone(), 1), (Features::default(), 6)] {
+            table.features.close_new_stream_by_age(&before, age);
+            assert_eq!(Encoded::from(&table).format, format);
+            assert_eq!(Table::decode_content(&table.encode()).unwrap(), table);
+        }
+        assert_eq!(table.features.level(), model::Level::LINKS);
     }
 
     /// Moves every inner boundary by one, so that the ranges are not the even division, and gives

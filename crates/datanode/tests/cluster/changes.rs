@@ -15,6 +15,7 @@ fn enable_stream() -> Command {
         old_image: false,
         new_image: true,
         disabled: None,
+        shard_age_millis: None,
     };
     Command::from(Upkeep::Configure(Schema {
         keys: items::KeySchema::plain(),

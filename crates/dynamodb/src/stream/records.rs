@@ -1,16 +1,15 @@
 //! `GetShardIterator` and `GetRecords`.
 
 use items::EncodedItem;
-use model::split::Fate;
-use model::{Cause, Change, ChangePage, Consistency, Progress, Stream, Table};
+use model::{Cause, Change, ChangePage, Consistency, LinkId, Progress, Stream, Table};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{
-    Mark, Proof, StreamName, TimeSearch, number_after, sequence_number, shard_member, shard_number,
-    view,
+    Mark, Proof, StreamName, TimeSearch, may_exist, number_after, parse_shard_id, sequence_number,
+    shard_member, view,
 };
-use crate::body::{ItemJson, to_json};
+use crate::body::{ItemJson, MAX_PAGE_JSON_BYTES, fitting, json_bytes, to_json, to_json_within};
 use crate::json::Json;
 use crate::{Error, Exception, backup, member};
 
@@ -19,10 +18,16 @@ const ITERATOR_MILLIS: u64 = 15 * 60_000;
 /// The most records in a response.
 const MAX_RECORDS: u32 = 1000;
 
-/// An iterator: the stream's ARN, the shard, the position after which it reads, and its time.
-fn iterator(name: &StreamName, shard: u32, after: Option<u64>, now_millis: u64) -> String {
+/// An iterator: the stream's ARN, the shard with its link, the position after which it reads, and its time.
+fn iterator(
+    name: &StreamName,
+    (shard, link): (u32, Option<LinkId>),
+    after: Option<u64>,
+    now_millis: u64,
+) -> String {
+    let link = link.map_or_else(String::new, |it| format!(".{}", it.millis));
     let after = after.map_or_else(|| "oldest".to_owned(), |after| after.to_string());
-    format!("{}|{shard}|{after}|{now_millis:020}", name.arn())
+    format!("{}|{shard}{link}|{after}|{now_millis:020}", name.arn())
 }
 
 /// The positions after which to read, for a start at a sequence number and for a start after it.
@@ -34,11 +39,6 @@ fn positions(number: &str, shard_id: &str) -> Option<(u64, u64)> {
         return Some((position.saturating_sub(1), position));
     }
     (number_after(shard, position) == number).then_some((position, position))
-}
-
-/// Whether a stream may have this shard. Only the data nodes know whether an unlisted child exists.
-fn may_exist(table: &Table, shard: u32) -> bool {
-    table.continuing(shard).is_some() || table.fate(shard) == Fate::Unlisted
 }
 
 /// The stream has no shard with the requested id.
@@ -55,7 +55,8 @@ fn misplaced(member: &str, kind: &str) -> Error {
     Error::validation(format!("A {member} can't be used with {kind}"))
 }
 
-fn trimmed() -> Error {
+/// The reader has missed records.
+pub fn trimmed() -> Error {
     let message = "The operation attempted to read past the oldest stream record in a shard.";
     Error::new(Exception::TrimmedDataAccess, message)
 }
@@ -148,37 +149,40 @@ impl GetShardIterator {
         self.start = search.older.map_or(Start::Oldest, Start::After);
     }
 
-    /// The number of the shard.
-    pub fn shard(&self, table: &Table, stream: &Stream) -> Result<u32, Error> {
-        let found = shard_number(stream, &self.shard).filter(|&it| may_exist(table, it));
+    /// The number of the shard, and the link if the id names one.
+    pub fn shard(&self, table: &Table, stream: &Stream) -> Result<(u32, Option<LinkId>), Error> {
+        let found = parse_shard_id(stream, &self.shard).filter(|it| may_exist(table, it.0));
         found.ok_or_else(no_such_shard)
     }
 
-    /// The response, from the present progress of the shard.
+    /// The start, if changes after it were trimmed. Only the shard knows whether any was a record.
+    pub fn trimmed_start(&self, stream: &Stream, progress: &Progress) -> Option<u64> {
+        let (Start::After(after), range) = (self.start, progress.stream(stream.id)?) else {
+            return None;
+        };
+        (after.max(range.after) < range.before_oldest(progress.trimmed)).then_some(after)
+    }
+
+    /// The response, from the present progress of the shard or link.
     pub fn response(
         &self,
         stream: &Stream,
-        shard: u32,
+        (shard, link): (u32, Option<LinkId>),
         progress: &Progress,
         now_millis: u64,
     ) -> Result<String, Error> {
         let range = progress.stream(stream.id);
         let last = range.and_then(|range| range.last).unwrap_or(progress.last);
-        let after = match (self.start, range) {
-            (Start::Oldest, _) => None,
-            (Start::Latest, _) => Some(last),
-            // A shard without records names the position after its end as its last one.
-            (Start::After(after), _) if after > last + 1 => {
+        let after = match self.start {
+            Start::Oldest => None,
+            Start::Latest => Some(last),
+            // A whole shard without records names the position after its end as its last one.
+            Start::After(after) if after > last + u64::from(link.is_none()) => {
                 return Err(no_such_record());
             }
-            (Start::After(after), Some(range))
-                if after.max(range.after) < progress.trimmed.min(last) =>
-            {
-                return Err(trimmed());
-            }
-            (Start::After(after), _) => Some(after),
+            Start::After(after) => Some(after),
         };
-        let iterator = iterator(&self.name, shard, after, now_millis);
+        let iterator = iterator(&self.name, (shard, link), after, now_millis);
         Ok(json!({ "ShardIterator": iterator }).to_string())
     }
 }
@@ -190,6 +194,8 @@ pub struct GetRecords {
     pub name: StreamName,
     /// The number of the shard.
     pub shard: u32,
+    /// It reads only this part of the shard.
+    pub link: Option<LinkId>,
     /// The records follow this position. `None`: they begin with the oldest.
     pub after: Option<u64>,
     /// The maximum number of records.
@@ -247,9 +253,13 @@ impl GetRecords {
             let [arn, shard, after, millis] = iterator.split('|').collect::<Vec<_>>()[..] else {
                 return None;
             };
+            let mut parts = shard.splitn(2, '.');
+            let shard = parts.next()?.parse().ok()?;
+            let born = parts.next().map(str::parse).transpose().ok()?;
             let request = Self {
                 name: StreamName::parse(arn)?,
-                shard: shard.parse().ok()?,
+                shard,
+                link: born.map(|millis| LinkId { millis, shard }),
                 after: (after != "oldest")
                     .then(|| after.parse())
                     .transpose()
@@ -279,18 +289,18 @@ impl GetRecords {
     }
 
     /// Fails if the table can't have the iterator's shard. It may have been recovered since.
-    pub fn check_shard(&self, table: &Table) -> Result<(), Error> {
-        may_exist(table, self.shard)
+    pub fn check_shard(&self, table: &Table, stream: &Stream) -> Result<(), Error> {
+        (may_exist(table, self.shard) && (self.link.is_none() || stream.shard_age_millis.is_some()))
             .then_some(())
             .ok_or_else(no_such_shard)
     }
 
-    /// The response.
+    /// The response. It ends before the page does if its JSON would be too long.
     pub fn response(
         &self,
         table: &Table,
         stream: &Stream,
-        page: ChangePage,
+        mut page: ChangePage,
         proof: Option<&Proof>,
         now_millis: u64,
     ) -> Result<Vec<u8>, Error> {
@@ -311,19 +321,40 @@ impl GetRecords {
         if page.is_trimmed {
             return Err(trimmed());
         }
-        let next = iterator(&self.name, self.shard, page.after, now_millis);
-        let record = |(at, change)| self.name.record(table, stream, self.shard, at, change);
-        let reached = self.consistency.and(page.after);
-        Ok(to_json(&Response {
-            caught_up: proof.map(|it| *it == Proof::CaughtUp),
-            last_sequence_number: reached.map(|it| number_after(self.shard, it)),
-            mark: match proof {
-                Some(Proof::Pending(mark)) => Some(mark.encode(&self.name, self.shard)),
-                _ => None,
-            },
-            next_shard_iterator: (!page.is_last).then_some(next),
-            records: page.changes.into_iter().map(record).collect(),
-        }))
+        let write = |page: &ChangePage, proof: Option<&Proof>, most| {
+            let next = iterator(&self.name, (self.shard, self.link), page.after, now_millis);
+            let record = |(at, change)| self.name.record(table, stream, self.shard, at, change);
+            let reached = self.consistency.and(page.after);
+            let response = Response {
+                caught_up: proof.map(|it| *it == Proof::CaughtUp),
+                last_sequence_number: reached.map(|it| number_after(self.shard, it)),
+                mark: match proof {
+                    Some(Proof::Pending(mark)) => Some(mark.encode(&self.name, self.shard)),
+                    _ => None,
+                },
+                next_shard_iterator: (!page.is_last).then_some(next),
+                records: page.changes.iter().cloned().map(record).collect(),
+            };
+            to_json_within(&response, [], most)
+        };
+        if let Some(body) = write(&page, proof, MAX_PAGE_JSON_BYTES) {
+            return Ok(body);
+        }
+        let length = |it: &Change| it.old.iter().chain(&it.new).map(|it| json_bytes(it)).sum();
+        // The other half is for the rest of the records.
+        let count = fitting(
+            page.changes.iter().map(|it| length(&it.1)),
+            MAX_PAGE_JSON_BYTES / 2,
+        );
+        let mut proof = proof.cloned();
+        if count < page.changes.len() {
+            if proof == Some(Proof::CaughtUp) {
+                proof = page.after.map(Mark::Position).map(Proof::Pending);
+            }
+            page.changes.truncate(count);
+            (page.after, page.is_last) = (page.changes.last().map(|it| it.0), false);
+        }
+        Ok(write(&page, proof.as_ref(), usize::MAX).unwrap_or_default())
     }
 }
 
@@ -403,6 +434,43 @@ impl StreamName {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_page_whose_json_is_cut_neither_ends_its_shard_nor_proves_anything() {
+        let table = Table::new(model::TableId(1), "abc".parse().unwrap(), Vec::new());
+        let stream = Stream {
+            id: 1,
+            old_image: false,
+            new_image: true,
+            disabled: None,
+            shard_age_millis: None,
+        };
+        let name = StreamName::of(&table, &stream, crate::Region::default());
+        let parse = |iterator: Value, mark: Value| {
+            let request = json!({"ShardIterator": iterator, "ConsistentRead": true, "Mark": mark});
+            GetRecords::parse(&Json::parse(request.to_string().as_bytes()).unwrap(), 0).unwrap()
+        };
+        let change = Change {
+            millis: 0,
+            cause: Cause::Write,
+            key: model::Key::new("k".into()).unwrap(),
+            old: None,
+            new: Some(crate::body::tests::tiny_numbers(4).into_bytes()),
+        };
+        let page = ChangePage {
+            changes: (1..=4).map(|at| (at, change.clone())).collect(),
+            after: Some(4),
+            is_last: true,
+            is_trimmed: false,
+        };
+        let get = parse(iterator(&name, (0, None), None, 0).into(), Value::Null);
+        let body = get.response(&table, &stream, page, Some(&Proof::CaughtUp), 0);
+        let mut body: Value = serde_json::from_slice(&body.unwrap()).unwrap();
+        assert_eq!(body["Records"].as_array().unwrap().len(), 1);
+        assert_eq!(body["CaughtUp"], false);
+        let next = parse(body["NextShardIterator"].take(), body["Mark"].take());
+        assert_eq!((next.after, next.mark), (Some(1), Some(Mark::Position(4))));
+    }
 
     #[test]
     fn a_shard_starts_between_two_records() {

@@ -2,17 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use model::{Progress, Stream, Table, TableName, split};
+use model::{LinkId, Progress, Stream, Table, TableName, split};
 use serde_json::{Value, json};
 
 use super::{
-    StreamName, number_after, sequence_number, shard_id, shard_member, shard_number, view,
+    ListedLink, StreamName, link_id, number_after, parse_shard_id, sequence_number, shard_id,
+    shard_member, view,
 };
 use crate::json::Json;
 use crate::{Error, Region, member, table, table_name};
 
 /// The most streams or shards in a response.
 const MAX_LISTED: u32 = 100;
+/// These user agents wait for two children of each shard, and don't know `WholeShards`.
+const WHOLE_SHARD_AGENTS: [&[u8]; 2] = [b"minidynamo-sync/0.3.", b"minidynamo-sync/0.4."];
 
 /// The member `Limit`. A value above `max` is refused.
 fn limit(request: &Json<'_>, max: u32) -> Result<usize, Error> {
@@ -78,7 +81,7 @@ impl ListStreams {
 
 /// The table's shards and their ancestors, also those without records: consumers expect whole
 /// chains. An ancestor is left out if a recovery has replaced the shard with its change log.
-fn stream_shards(table: &Table) -> BTreeSet<u32> {
+pub(super) fn stream_shards(table: &Table) -> BTreeSet<u32> {
     let line = |number| {
         let source = split::source(number);
         split::ancestors(number)
@@ -89,7 +92,7 @@ fn stream_shards(table: &Table) -> BTreeSet<u32> {
 }
 
 /// The shard that a consumer must finish before this one.
-fn parent_among(shards: &BTreeSet<u32>, number: u32) -> Option<u32> {
+pub(super) fn parent_among(shards: &BTreeSet<u32>, number: u32) -> Option<u32> {
     split::ancestors(number).find(|it| shards.contains(it))
 }
 
@@ -102,6 +105,8 @@ pub struct DescribeStream {
     limit: usize,
     /// Asks only for the children of the shard with this id.
     children_of: Option<String>,
+    /// Our own member `WholeShards`, which lists the stream as if it had no shard age.
+    whole_shards: bool,
 }
 
 impl DescribeStream {
@@ -117,12 +122,54 @@ impl DescribeStream {
             after: shard_member(request, "ExclusiveStartShardId")?,
             limit: limit(request, u32::MAX)?,
             children_of,
+            whole_shards: request
+                .get("WholeShards")
+                .map_or(Ok(false), Json::as_bool)?,
         })
     }
 
     /// The number of the shard whose children it asks for.
     pub fn parent(&self, stream: &Stream) -> Option<u32> {
-        shard_number(stream, self.children_of.as_ref()?)
+        let (number, link) = parse_shard_id(stream, self.children_of.as_ref()?)?;
+        link.is_none().then_some(number)
+    }
+
+    /// The link whose children it asks for.
+    pub fn parent_link(&self, stream: &Stream) -> Option<LinkId> {
+        parse_shard_id(stream, self.children_of.as_ref()?)?.1
+    }
+
+    /// Whether the response has links, and not whole shards. Children are of their parent's kind.
+    pub fn lists_links(&self, stream: &Stream, user_agent: &[u8]) -> bool {
+        if self.children_of.is_some() {
+            return self.parent_link(stream).is_some();
+        }
+        let is_old_sync = WHOLE_SHARD_AGENTS
+            .iter()
+            .any(|it| user_agent.starts_with(it));
+        let wants_whole = self.whole_shards || is_old_sync && !mutant!(SyncGetsLinks);
+        stream.shard_age_millis.is_some() && !wants_whole
+    }
+
+    /// Whether it asks for the first page.
+    pub fn is_first(&self) -> bool {
+        self.after.is_none()
+    }
+
+    /// The response with a page of these sorted links, and whether another page follows.
+    pub fn response_of_links(
+        &self,
+        table: &Table,
+        stream: &Stream,
+        links: &[ListedLink],
+    ) -> (String, bool) {
+        let rest = &links[links.partition_point(|it| Some(link_id(it.id)) <= self.after)..];
+        let page = rest.iter().take(self.limit).map(ListedLink::to_json);
+        let has_more = rest.len() > self.limit;
+        (
+            self.description(table, stream, page.collect(), has_more),
+            has_more,
+        )
     }
 
     /// Children have higher numbers, so they follow their parents.
@@ -152,8 +199,7 @@ impl DescribeStream {
         let shard = |(number, progress): &(u32, Progress)| {
             let range = progress.stream(stream.id);
             let last = range.and_then(|range| range.last);
-            let before = range.map_or(progress.last, |range| range.after.max(progress.trimmed));
-            let before = before.min(last.unwrap_or(u64::MAX));
+            let before = range.map_or(progress.last, |range| range.before_oldest(progress.trimmed));
             let first = before + 1;
             // As in DynamoDB, a consumer that begins after this number misses nothing.
             let mut range = json!({"StartingSequenceNumber": number_after(*number, before)});
@@ -167,6 +213,21 @@ impl DescribeStream {
             }
             shard
         };
+        let has_more = self.remaining(&all, stream).len() > shards.len();
+        self.description(table, stream, shards.iter().map(shard).collect(), has_more)
+    }
+
+    fn description(
+        &self,
+        table: &Table,
+        stream: &Stream,
+        shards: Vec<Value>,
+        has_more: bool,
+    ) -> String {
+        let last = shards
+            .last()
+            .filter(|_| has_more)
+            .map(|it| it["ShardId"].clone());
         let status = match stream.disabled {
             None if table.configured < stream.id => "ENABLING",
             None => "ENABLED",
@@ -176,16 +237,15 @@ impl DescribeStream {
         let mut description = json!({
             "CreationRequestDateTime": stream.id as f64 / 1000.0,
             "KeySchema": table::table_keys(table),
-            "Shards": shards.iter().map(shard).collect::<Value>(),
+            "Shards": Value::Array(shards),
             "StreamArn": self.name.arn(),
             "StreamLabel": self.name.label,
             "StreamStatus": status,
             "StreamViewType": view(stream),
             "TableName": table.name,
         });
-        let has_more = self.remaining(&all, stream).len() > shards.len();
-        if let Some((last, _)) = shards.last().filter(|_| has_more) {
-            description["LastEvaluatedShardId"] = shard_id(stream, *last).into();
+        if let Some(last) = last {
+            description["LastEvaluatedShardId"] = last;
         }
         json!({ "StreamDescription": description }).to_string()
     }
@@ -217,6 +277,45 @@ mod tests {
             [new, 12291].map(|it| parent_among(&all, it)),
             [None, Some(0)]
         );
+    }
+
+    #[test]
+    fn only_a_stream_with_an_age_lists_links_and_never_to_sync() {
+        let children =
+            |millis| json!({"ShardFilter": {"ShardId": link_id(LinkId { millis, shard: 0 })}});
+        for (shard_age_millis, mut request, agent, lists_links) in [
+            (Some(1000), json!({}), "Boto3", true),
+            (Some(1000), children(8), "", true),
+            (Some(1000), children(7), "", false),
+            (Some(1000), json!({"WholeShards": true}), "", false),
+            (Some(1000), json!({}), "minidynamo-sync/0.3.0", false),
+            (Some(1000), json!({}), "minidynamo-sync/0.4.0", false),
+            (None, json!({}), "", false),
+            (None, children(8), "", false),
+        ] {
+            let stream = Stream {
+                id: 7,
+                old_image: false,
+                new_image: false,
+                disabled: None,
+                shard_age_millis,
+            };
+            request["StreamArn"] = "arn:aws:dynamodb:local:000000000000:table/abc/stream/1".into();
+            let text = request.to_string();
+            let describe = DescribeStream::parse(&Json::parse(text.as_bytes()).unwrap()).unwrap();
+            assert_eq!(
+                describe.lists_links(&stream, agent.as_bytes()),
+                lists_links,
+                "{agent} {text}"
+            );
+        }
+    }
+
+    #[cfg(feature = "mutants")]
+    #[test]
+    fn links_for_an_old_sync_are_noticed() {
+        let test = only_a_stream_with_an_age_lists_links_and_never_to_sync;
+        mutants::assert_noticed(mutants::Mutant("SyncGetsLinks"), test, "minidynamo-sync");
     }
 
     #[test]

@@ -74,7 +74,9 @@ export class StreamReader {
     /** @type {string | undefined} */
     let after;
     do {
-      const page = (await this.call("DescribeStream", { StreamArn: this.arn, ShardFilter, ExclusiveStartShardId: after })).StreamDescription;
+      // Whole shards spare a walk through all that have closed by age.
+      const request = { StreamArn: this.arn, ShardFilter, ExclusiveStartShardId: after, WholeShards: true };
+      const page = (await this.call("DescribeStream", request)).StreamDescription;
       shards.push(...page.Shards);
       after = page.LastEvaluatedShardId;
     } while (after);

@@ -4,8 +4,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Backups, Command, CommitId, Cut, IndexWrite, InvalidOperation, Key, Level, RoundId, Schema,
-    Sections, ShardId, TableId, Timestamp, limits,
+    Backups, Command, CommitId, Cut, IndexWrite, InvalidOperation, Key, Level, LinkId, RoundId,
+    Schema, Sections, ShardId, TableId, Timestamp, limits,
 };
 
 /// See [`Command::Upkeep`]. The order of the variants is part of the encoding on disk.
@@ -117,6 +117,15 @@ pub enum Upkeep {
         /// What they have copied for.
         cut: Cut,
     },
+    /// Closes a stream's open [link](crate::link), begins the next one, and drops old ones.
+    Roll {
+        /// See [`Stream::id`](crate::Stream::id).
+        stream: u64,
+        /// The command does nothing unless this link is open.
+        open: LinkId,
+        /// A time that most nodes agree with. The command does nothing if its entry's is far from it.
+        agreed_millis: u64,
+    },
 }
 
 impl Upkeep {
@@ -140,6 +149,7 @@ impl Upkeep {
             | Self::Expire { .. } => Level::FEATURES,
             Self::CloseRound { .. } | Self::Release(_) => Level::LASTING_CLOSE,
             Self::Split { .. } => Level::SPLITS,
+            Self::Roll { .. } => Level::LINKS,
             Self::ConfigureWithSections(.., sections) => {
                 sections.keys().copied().fold(Level::SPLITS, Level::max)
             }
@@ -184,6 +194,7 @@ impl Upkeep {
             | Self::Release(_)
             | Self::ConfigureWithSections(..)
             | Self::Split { .. }
+            | Self::Roll { .. }
             | Self::Settle { .. }
             | Self::Compared { .. }
             | Self::ComparedAfter { .. } => {}

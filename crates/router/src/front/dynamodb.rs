@@ -52,6 +52,7 @@ pub(crate) struct Service {
     pub(crate) database: Arc<Database>,
     pub(crate) triggers: Arc<Triggers>,
     retries: Retries,
+    link_lists: stream::links::RecentLists,
     pub(crate) grpc_port: grpc_port::GrpcPort,
     /// Only for tests, and only at DynamoDB's port.
     pub(crate) controls: Option<Arc<Controls>>,
@@ -93,6 +94,7 @@ impl Service {
             database,
             triggers,
             retries: Retries::default(),
+            link_lists: stream::links::RecentLists::default(),
             grpc_port: grpc_port::GrpcPort::default(),
             controls: None,
         }

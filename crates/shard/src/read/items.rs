@@ -6,9 +6,10 @@ use bytes::Bytes;
 use items::{EncodedItem, Projection};
 use model::features::expires_at;
 use model::{
-    Cause, Change, ChangePage, CommitId, HashRange, Index, Item, KeptCommit, Key, Response,
-    ShardId, TableId, VersionedValue, limits,
+    Change, ChangePage, CommitId, HashRange, Index, Item, KeptCommit, Key, Response, ShardId,
+    TableId, VersionedValue, limits,
 };
+use serde::de::DeserializeOwned;
 use storage::keys::{self, Derived, KeyRange, Ordered};
 use storage::meta::ContentHash;
 use storage::state::{self, StateStore, StateView, StoreError};
@@ -86,17 +87,22 @@ impl Items {
 
     /// The size of the items and local index entries that have this key's partition key.
     pub fn collection_bytes(&self, key: &Key) -> Result<u64, ReadError> {
-        let at = Derived::Collection(key.partition.clone()).encode(self.shard, self.generation);
-        let stored = self.view.get(&at)?;
-        Ok(stored.map_or(Ok(0), |bytes| configured::decode(self.shard, &bytes))?)
+        self.record(&Derived::Collection(key.partition.clone()))
     }
 
     /// The recovered shards that the last comparison with an index table has covered.
     pub fn compared_after(&self, table: TableId) -> Result<Vec<ShardId>, ReadError> {
-        let at = Derived::ComparedAfter(table).encode(self.shard, self.generation);
-        let stored = self.view.get(&at)?;
-        let decode = |bytes| configured::decode(self.shard, &bytes);
-        Ok(stored.map_or(Ok(Vec::new()), decode)?)
+        self.record(&Derived::ComparedAfter(table))
+    }
+
+    /// A derived record, or the default if the shard has none.
+    pub(super) fn record<T: DeserializeOwned + Default>(
+        &self,
+        record: &Derived,
+    ) -> Result<T, ReadError> {
+        let stored = self.view.get(&record.encode(self.shard, self.generation))?;
+        let decoded = stored.map(|bytes| configured::decode(self.shard, &bytes));
+        Ok(decoded.transpose()?.unwrap_or_default())
     }
 
     /// The changes after a position, with their positions: at most `limit`, and about a page in
@@ -140,49 +146,6 @@ impl Items {
         }
         let is_last = commits.len() < MAX_COMMITS;
         Ok(Response::Commits { commits, is_last })
-    }
-
-    /// Reads a page of a stream. If this replica does not have the stream or the position yet, the
-    /// page is empty.
-    ///
-    /// Even an empty page names the position at which the next one begins. A reader that asked for
-    /// the oldest change again would not notice what was trimmed in between.
-    pub fn stream(
-        &self,
-        ancestor: Option<u32>,
-        id: u64,
-        after: Option<u64>,
-        limit: usize,
-    ) -> Result<ChangePage, ReadError> {
-        let mut page = ChangePage {
-            after: Some(after.unwrap_or(0)),
-            ..ChangePage::default()
-        };
-        let progress = self
-            .configured_of(ancestor)?
-            .map(|it| it.progress)
-            .unwrap_or_default();
-        let Some(range) = progress.stream(id) else {
-            return Ok(page);
-        };
-        let end = range.last.unwrap_or(u64::MAX);
-        let oldest = range.after.max(progress.trimmed).min(end);
-        let start = after.map_or(oldest, |after| after.max(range.after));
-        if start < oldest {
-            page.is_trimmed = true;
-            return Ok(page);
-        }
-        let most = usize::try_from(end.saturating_sub(start)).unwrap_or(usize::MAX);
-        page.changes = self.changes(start, limit.min(most))?;
-        let reached = page.changes.last().map_or(start, |(position, _)| *position);
-        page.after = Some(reached);
-        page.is_last = reached >= end;
-        page.changes
-            .retain(|(_, change)| !matches!(change.cause, Cause::Backfill(_)));
-        for (_, change) in &mut page.changes {
-            change.cause = change.cause.untimed();
-        }
-        Ok(page)
     }
 
     /// Reads a page of the changes after the position `after`, up to `last`, for an archive.

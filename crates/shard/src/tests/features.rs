@@ -44,6 +44,7 @@ pub(super) fn streamed(features: Features) -> Features {
         old_image: true,
         new_image: true,
         disabled: None,
+        shard_age_millis: None,
     };
     Features {
         streams: vec![stream],
@@ -365,6 +366,44 @@ fn a_stream_does_not_keep_the_items_of_a_backfill() {
         .stream(None, 1, None, 9)
         .unwrap();
     assert_eq!((page.changes.len(), page.after), (1, Some(2)));
+}
+
+#[test]
+pub(super) fn a_reader_misses_trimmed_records_but_not_the_copies_of_a_backfill() {
+    let mut replica = Replica::new();
+    for name in ["a", "b", "c", "d"] {
+        replica.put_item(name, &[("g", s("x"))]);
+    }
+    replica.configure(streamed(global()));
+    let copy = |after: Option<&str>, name| Upkeep::Backfill {
+        table: INDEX,
+        after: after.map(key),
+        keys: vec![key(name)],
+        is_last: false,
+    };
+    let trim = Upkeep::Settle {
+        settled: vec![(INDEX, u64::MAX)],
+        keep_from_millis: u64::MAX,
+        max_bytes: u64::MAX,
+    };
+    let first_whole_start = |replica: &Replica| {
+        let items = replica.machine.reader().items().unwrap();
+        (0..9).find(|&after| !items.stream(None, 1, Some(after), 9).unwrap().is_trimmed)
+    };
+    for (change, start) in [
+        (copy(None, "a").into(), 0),
+        (replica.command("e", item("e", &[])), 2),
+        (copy(Some("a"), "b").into(), 2),
+        (copy(Some("b"), "c").into(), 2),
+    ] {
+        replica.one(change);
+        replica.upkeep(trim.clone());
+        assert_eq!(first_whole_start(&replica), Some(start));
+    }
+    // Replicas of older versions note nothing, and all must stay equal.
+    replica.upkeep(copy(Some("c"), "d"));
+    replica.one_in_old_format(trim.into());
+    assert_eq!(first_whole_start(&replica), Some(5));
 }
 
 #[test]

@@ -3,8 +3,8 @@
 use mutants::{Mutant, is_noticed};
 
 use super::{
-    NOW, Replica, archives, attributes, commands, dump, entry, features, once, put, reads, request,
-    splits, tokens, transactions,
+    NOW, Replica, archives, attributes, commands, dump, entry, features, links, once, put, reads,
+    request, splits, tokens, transactions,
 };
 
 #[test]
@@ -84,6 +84,42 @@ fn each_of_these_tests_fails_with_its_mutant() {
         (
             Mutant("OldEntryHasNewRules"),
             tokens::a_token_shows_the_outcome_of_a_repeat_that_is_older_than_the_window,
+        ),
+        (
+            Mutant("LinkReadsPastEnd"),
+            links::a_link_has_only_its_own_changes_and_ends_with_an_empty_page,
+        ),
+        (
+            Mutant("UnknownLinkEnds"),
+            links::a_link_has_only_its_own_changes_and_ends_with_an_empty_page,
+        ),
+        (
+            Mutant("LinkTimeFalls"),
+            links::links_close_and_ids_rise_after_the_clocks_went_back,
+        ),
+        (
+            Mutant("RollWaitsForFuture"),
+            links::links_close_and_ids_rise_after_the_clocks_went_back,
+        ),
+        (
+            Mutant("RollRepeats"),
+            links::a_repeat_or_a_leader_with_another_time_closes_nothing,
+        ),
+        (
+            Mutant("LinkDroppedEarly"),
+            links::a_link_is_dropped_a_day_after_its_end_once_it_is_trimmed,
+        ),
+        (
+            Mutant("ChildKeepsTime"),
+            links::each_child_begins_a_link_at_the_time_of_the_split,
+        ),
+        (
+            Mutant("SeedKeepsLinks"),
+            links::a_recovered_shard_has_one_new_link_with_all_records,
+        ),
+        (
+            Mutant("HiddenSpansRecord"),
+            features::a_reader_misses_trimmed_records_but_not_the_copies_of_a_backfill,
         ),
         (
             Mutant("ResetAgesChanges"),

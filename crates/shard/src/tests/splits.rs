@@ -7,7 +7,7 @@ use super::features::{INDEX, by_g, global, item, s, streamed};
 use super::tokens::{TOKEN, with};
 use super::*;
 
-const CUT: Cut = Cut {
+pub(super) const CUT: Cut = Cut {
     at: 1 << 63,
     from: 0,
 };
@@ -48,7 +48,7 @@ impl Replica {
         Ok(())
     }
 
-    fn children(&mut self, cut: Cut) -> [StateMachine; 2] {
+    pub(super) fn children(&mut self, cut: Cut) -> [StateMachine; 2] {
         assert_eq!(self.one(split(0, cut)), MOVED);
         if !self.machine.has_copy(cut) {
             self.copy(cut, |_| ()).unwrap();

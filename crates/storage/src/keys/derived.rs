@@ -19,6 +19,8 @@ const KEEPING: u8 = 16;
 pub(super) const COMMIT: u8 = 17;
 const SECTIONS: u8 = 18;
 const LINEAGE: u8 = 19;
+const LINKS: u8 = 20;
+const HIDDEN: u8 = 21;
 
 /// The end of a [`Key::Derived`](super::Key::Derived). All these records are part of the shard's
 /// content hash.
@@ -56,6 +58,11 @@ pub enum Derived {
     Sections,
     /// `13`: the ancestors of a child, and the split of a retired parent.
     Lineage,
+    /// `14, stream 8`: the [`model::Chain`] of a stream whose shards close by age.
+    Links(u64),
+    /// `15`: the last unbroken run of trimmed changes that were copies for a backfill. It is a pair of
+    /// the position before them and the last one.
+    Hidden,
 }
 
 impl Derived {
@@ -80,6 +87,8 @@ impl Derived {
             Self::Keeping => key(KEEPING, &[]),
             Self::Sections => key(SECTIONS, &[]),
             Self::Lineage => key(LINEAGE, &[]),
+            Self::Links(stream) => key(LINKS, &stream.to_be_bytes()),
+            Self::Hidden => key(HIDDEN, &[]),
             Self::Commit((at, id)) => key(
                 COMMIT,
                 &[&at.0.to_be_bytes()[..], &id.0.to_be_bytes()].concat(),
@@ -102,6 +111,8 @@ impl Derived {
             KEEPING => Self::Keeping,
             SECTIONS => Self::Sections,
             LINEAGE => Self::Lineage,
+            LINKS => Self::Links(u64::from_be_bytes(rest.array()?)),
+            HIDDEN => Self::Hidden,
             COMMIT => Self::Commit((
                 Timestamp(u64::from_be_bytes(rest.array()?)),
                 TransactionId(u128::from_be_bytes(rest.array()?)),

@@ -87,6 +87,8 @@ fn derived() -> impl Strategy<Value = Derived> {
         Just(Derived::Keeping),
         Just(Derived::Sections),
         Just(Derived::Lineage),
+        Just(Derived::Hidden),
+        any::<u64>().prop_map(Derived::Links),
         any::<u64>()
             .prop_map(|at| Derived::Commit((model::Timestamp(at), TransactionId((!at).into())))),
         any::<u32>().prop_map(Derived::Cursor),
@@ -198,6 +200,8 @@ fn rank(key: &Key) -> impl Ord + use<> {
                 Derived::Commit((at, _)) => numbered(26, at.0),
                 Derived::Sections => numbered(27, 0),
                 Derived::Lineage => numbered(28, 0),
+                Derived::Links(stream) => numbered(29, stream),
+                Derived::Hidden => numbered(30, 0),
             };
             (1, *shard, 1, *generation, rank)
         }

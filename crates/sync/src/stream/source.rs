@@ -88,6 +88,10 @@ impl Source {
     /// not depend on other shards.
     pub(super) async fn list(&self, parent: Option<&str>) -> Result<(Status, Shards), Error> {
         let mut request = json!({"StreamArn": self.arn});
+        if self.is_ours {
+            // Each shard then ends only at a split, and has two children.
+            request["WholeShards"] = true.into();
+        }
         if let Some(parent) = parent {
             request["ShardFilter"] = json!({"Type": "CHILD_SHARDS", "ShardId": parent});
         }

@@ -249,6 +249,10 @@ impl State {
             (Kind::Ours | Kind::Older, "GetRecords") => "ConsistentRead Mark",
             (Kind::Ours | Kind::Older, "BatchWriteItem") => "SyncId",
             (Kind::Ours | Kind::Older, "ListTagsOfResource") => "ConsistentRead",
+            (Kind::Ours | Kind::Older, "DescribeStream") => {
+                self.require(request["WholeShards"] == true, "links have only one child")?;
+                "WholeShards"
+            }
             _ => "",
         };
         self.require_members(request, &format!("{members} {extensions}"))?;

@@ -143,7 +143,7 @@ fn compare_records(
                     new.last == old.last && new.feeds.len() == old.feeds.len()
                 }
                 // Indexes, streams and restores show whether these are right.
-                (Derived::Lineage | Derived::Archiving, Some(_)) => true,
+                (Derived::Lineage | Derived::Archiving | Derived::Links(_), Some(_)) => true,
                 _ => new == old,
             },
             _ => new == old,

@@ -1,7 +1,7 @@
 //! Scenarios in which shards split. A split needs healthy replicas, so random faults are rarer here,
 //! and others wait for a split.
 
-use super::{Scenario, backups, base, replication, table, transactions};
+use super::{Scenario, backups, base, features, replication, table, transactions};
 use crate::fault::Kind;
 use crate::workload::{BANK, Backups, Churn, DIARY, Focus, Splits, Transactions, Workload};
 
@@ -228,6 +228,39 @@ pub(super) fn split_streams() -> Scenario {
         faults: vec![(Kind::RecoverChild, 3), (Kind::DelayRequests, 1)],
         seconds: 25,
         change_log_bytes: None,
+        ..base
+    }
+}
+
+pub(super) fn closing_shards() -> Scenario {
+    let base = features::proofs();
+    let more = vec![
+        (Kind::FirstNodeDay, 8),
+        (Kind::DoubleRequests, 3),
+        (Kind::PowerNode, 1),
+        (Kind::KillRouter, 1),
+    ];
+    Scenario {
+        name: "closing-shards",
+        about: "a consumer follows stream shards that close by age and split, while one clock is wrong",
+        workload: Workload {
+            links: Some("things"),
+            ..base.workload
+        },
+        faults: [base.faults, more, aimed(1)].concat(),
+        ..base
+    }
+}
+
+pub(super) fn closing_recovery() -> Scenario {
+    let base = split_streams();
+    Scenario {
+        name: "closing-recovery",
+        about: "stream shards close by age, while shards split and are recovered from one replica",
+        workload: Workload {
+            links: Some(DIARY),
+            ..base.workload
+        },
         ..base
     }
 }

@@ -34,7 +34,7 @@ const TABLE: &str = "things";
 /// The shards of the table and of up to four index tables.
 pub const SHARDS: u64 = 5 * 2;
 /// How long the indexes, the stream and the expiry may take once nothing fails any more.
-const PATIENCE: Duration = Duration::from_secs(50);
+pub(super) const PATIENCE: Duration = Duration::from_secs(50);
 
 /// A router waits for an index for at least this long, in microseconds. Of the caller's second, the
 /// client and the router each keep a tenth, and a fifth of the rest is left for an eventual read.
@@ -100,7 +100,7 @@ impl Worker {
         described.unwrap_or_default()["Table"].take()
     }
 
-    fn true_seconds(&self) -> u64 {
+    pub(super) fn true_seconds(&self) -> u64 {
         EPOCH_SECONDS + self.record.time.micros() / 1_000_000
     }
 
@@ -271,11 +271,7 @@ impl Worker {
     /// Reads a page of each shard whose parent has ended. Each failure ends the round.
     async fn read_stream(&self, replay: &mut Replay) -> Option<()> {
         let arn = self.describe_things().await["LatestStreamArn"].take();
-        let stream = self
-            .call("DescribeStream", &json!({"StreamArn": arn}))
-            .await
-            .ok()?;
-        for shard in stream["StreamDescription"]["Shards"].as_array()? {
+        for shard in self.stream_shards(json!({"StreamArn": arn})).await? {
             let id = shard["ShardId"].as_str()?;
             let parent = shard["ParentShardId"].as_str();
             if replay.ended.contains(id) || parent.is_some_and(|it| !replay.ended.contains(it)) {

@@ -11,6 +11,7 @@
 
 use std::sync::Arc;
 
+use environment::Clock;
 use model::{ShardId, Table};
 use raft::{Membership, Term};
 use shard::{Broken, StateMachine};
@@ -67,10 +68,11 @@ impl Replicas {
             self.hands.log.clone(),
             sources.clone(),
         );
+        let clock = self.hands.clock.clone();
         let built = self
             .hands
             .offload
-            .run(move || build(&store, &log, &from, shard, &membership));
+            .run(move || build(&store, &log, &from, shard, &membership, &*clock));
         let built = {
             let _busy = self.hands.readers.splits().bulk_work.lock().await;
             built.await
@@ -152,6 +154,7 @@ fn build(
     sources: &[ShardId],
     shard: ShardId,
     membership: &Membership,
+    clock: &dyn Clock,
 ) -> Result<(u32, ShardMeta), Broken> {
     for &source in sources {
         if !copy_shard(&**store, source, shard)? {
@@ -174,6 +177,7 @@ fn build(
         meta.configuration = membership.encode();
         let mut batch = Batch::new();
         machine.clear_retirement(&mut meta, &mut batch);
+        machine.restart_chains(clock.now().wall_millis, &mut meta, &mut batch)?;
         machine.doubt_commits(&mut meta, &mut batch);
         batch.put(Key::Meta { shard, generation }.encode(), meta.encode());
         store.write(batch)?;

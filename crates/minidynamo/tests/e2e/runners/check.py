@@ -41,6 +41,7 @@ def write_examples(project: Path) -> None:
     recipes, suite = project.with_name("recipes"), project.with_name("suite")
     recipes.mkdir()
     (project / "suite").rename(suite)
+    (project / "consumer.py").rename(recipes / "consumer.py")
     for folder, text in (project, set_up + packages), (recipes, recipes_text):
         for name, code in re.findall(r"```\w+\n(?:#|//) (\S+?)(?:, continued)?\n(.*?)```", text, re.S):
             with open(folder / name, "a") as file:

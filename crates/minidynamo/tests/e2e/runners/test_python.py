@@ -51,9 +51,14 @@ def test_bad_input_gets_one_line(tmp_path):
 
 
 def test_the_recipes_pass_also_with_rough_edges(run, account):
-    assert "4 passed" in run(*PYTEST, cwd="../recipes")
+    assert "5 passed" in run(*PYTEST, cwd="../recipes")
     script = f'pytest() {{ "$0" -m pytest "$@"; }}\n{Path("../recipes/rough.sh").read_text()}'
     assert "1 passed" in run("bash", "-c", script, sys.executable, cwd="../recipes")
+
+
+def test_the_recipe_finds_a_consumer_that_lists_once(run, account, monkeypatch):
+    monkeypatch.setenv("LISTS_ONCE", "1")
+    assert "assert False" in run(*PYTEST, "test_consumer.py", cwd="../recipes", code=1)
 
 
 def test_each_test_has_a_reset_and_the_data_of_its_fixtures(run, account):

@@ -21,6 +21,7 @@ use super::Database;
 use super::account::Pass;
 use super::call::Call;
 use super::gate::OpenTable;
+use super::streams::Part;
 use crate::core::access::limits::Use;
 use crate::core::data_nodes::unexpected_response;
 
@@ -31,7 +32,7 @@ impl Database {
         &self,
         call: Call<'_>,
         shard: (&OpenTable, u32),
-        stream: u64,
+        stream: Part,
         range: (Option<u64>, u32),
         mark: Option<&Mark>,
     ) -> Result<(Option<ChangePage>, Option<Proof>), Error> {
@@ -40,7 +41,7 @@ impl Database {
             return Ok((read().await?, None));
         }
         self.check_rate(call, Use::Read)?;
-        let mark = self.next_mark(call, shard, stream, mark).await?;
+        let mark = self.next_mark(call, shard, stream.0, mark).await?;
         let page = read().await?;
         let proof = page.as_ref().map(|page| proof_after(page, mark));
         Ok((page, proof))

@@ -6,7 +6,8 @@
 use api::{Error, Reason};
 use bytes::Bytes;
 use model::{
-    ChangePage, Consistency, Key, Operation, Progress, Read, Response, Shard, Table, split,
+    Chain, ChangePage, Consistency, Key, LinkId, Operation, Progress, Read, Response, Shard, Table,
+    split,
 };
 
 use super::Database;
@@ -19,7 +20,30 @@ use crate::core::background::shards::soon;
 use crate::core::data_nodes::unexpected_response;
 use crate::core::directory::Routes;
 
+/// The id of a stream, and the link to read if that is not the whole shard.
+pub(super) type Part = (u64, Option<LinkId>);
+
 impl Database {
+    /// A stream's links in a shard's change log, and the number of the shard that has that log now.
+    pub(crate) async fn stream_links(
+        &self,
+        call: Call<'_>,
+        shard: (&OpenTable, u32),
+        stream: u64,
+        consistency: Consistency,
+    ) -> Result<Option<(Chain, Progress, u32)>, Error> {
+        let read = Read::Links {
+            stream,
+            consistency,
+        };
+        let attempt = || self.read_log(shard, &read, Pass::free(call.deadline));
+        match call.retry_until_leader(attempt).await? {
+            Some((Response::Links(it), place)) => Ok(Some((it.0, it.1, place.shard))),
+            Some(_) => Err(unexpected_response("list of links")),
+            None => Ok(None),
+        }
+    }
+
     /// A shard's part of each stream. If the shard has split, also the first hash of its upper child.
     pub(crate) async fn stream_progress(
         &self,
@@ -42,7 +66,7 @@ impl Database {
         &self,
         call: Call<'_>,
         shard: (&OpenTable, u32),
-        stream: u64,
+        stream: Part,
         range: (Option<u64>, u32),
         consistency: Consistency,
     ) -> Result<Option<ChangePage>, Error> {
@@ -76,7 +100,7 @@ impl Database {
     async fn change_page(
         &self,
         (table, shard): (&OpenTable, u32),
-        stream: u64,
+        stream: Part,
         range: (Option<u64>, u32),
         consistency: Consistency,
         pass: Pass,
@@ -108,23 +132,32 @@ impl Database {
         } else {
             Pass::free(soon())
         };
-        self.changes_of(shard, stream, range, Consistency::Strong, pass)
+        self.changes_of(shard, (stream, None), range, Consistency::Strong, pass)
             .await
     }
 
     async fn changes_of(
         &self,
         (table, shard): (&OpenTable, u32),
-        stream: u64,
+        (stream, link): Part,
         (after, limit): (Option<u64>, u32),
         consistency: Consistency,
         pass: Pass,
     ) -> Result<Option<(ChangePage, bool)>, Error> {
-        let read = Read::Changes {
-            stream,
-            after,
-            limit,
-            consistency,
+        let read = match link {
+            Some(link) => Read::LinkChanges {
+                stream,
+                link,
+                after,
+                limit,
+                consistency,
+            },
+            None => Read::Changes {
+                stream,
+                after,
+                limit,
+                consistency,
+            },
         };
         let mut answer = self.read_log((table, shard), &read, pass).await?;
         let has_split = answer.as_ref().map(|(_, place)| place.shard != shard);
@@ -229,8 +262,8 @@ fn succeeds(table: &Table, row: &Shard, root: u32) -> bool {
 fn page_in(answer: Option<(Response, Place)>) -> Result<Option<ChangePage>, Error> {
     match answer {
         Some((Response::Changes(page), _)) => Ok(Some(page)),
+        Some((Response::NoLink, _)) | None => Ok(None),
         Some(_) => Err(unexpected_response("read of a change log")),
-        None => Ok(None),
     }
 }
 

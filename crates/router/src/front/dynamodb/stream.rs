@@ -1,11 +1,13 @@
 //! The operations on streams.
 
+pub(super) mod links;
+
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use ::dynamodb::access::Right;
 use ::dynamodb::stream::{
-    DescribeStream, GetRecords, GetShardIterator, ListStreams, StreamName, no_such_shard,
+    DescribeStream, GetRecords, GetShardIterator, ListStreams, StreamName, no_such_shard, trimmed,
 };
 use futures::stream::{self, StreamExt as _};
 use model::{Consistency, Progress, Stream};
@@ -39,9 +41,19 @@ impl Service {
     pub(super) async fn describe_stream(
         &self,
         describe: DescribeStream,
-        call: Call<'_>,
+        context: &Context<'_>,
     ) -> Result<Vec<u8>, Failure> {
+        let call = context.call;
         let (open, stream) = self.find_stream(&describe.name, call).await?;
+        let agent = context
+            .http
+            .and_then(|(headers, _)| headers.get(http::header::USER_AGENT));
+        if describe.lists_links(
+            &stream,
+            agent.map(http::HeaderValue::as_bytes).unwrap_or_default(),
+        ) {
+            return self.describe_links(&describe, (&open, &stream), call).await;
+        }
         // The record may lack splits. A shard that has ended must be listed with its children.
         let routes = self.database.routes(&open);
         let (open, mut table) = (&open, Cow::Borrowed(&*routes));
@@ -96,21 +108,41 @@ impl Service {
     ) -> Result<Vec<u8>, Failure> {
         let found = self.find_stream(&get.name, call).await;
         let (table, stream) = found.map_err(|failure| failure.map(GetShardIterator::explain))?;
-        let shard = get.shard(&table.value, &stream)?;
-        let (progress, _) = self
-            .progress(&table, shard, Consistency::Strong, call)
-            .await?;
+        let (shard, link) = get.shard(&table.value, &stream)?;
+        let (log, strong) = ((&table, shard), Consistency::Strong);
+        let progress = if let Some(link) = link {
+            let found = self
+                .database
+                .stream_links(call, log, stream.id, strong)
+                .await?;
+            let found =
+                found.and_then(|(chain, progress, _)| chain.narrow(stream.id, link, progress));
+            found.ok_or_else(no_such_shard)?
+        } else {
+            self.progress(&table, shard, strong, call).await?.0
+        };
         if let Some(mut search) = get.search(&stream, &progress) {
             while let Some(position) = search.next_position() {
-                let millis = self
-                    .database
-                    .time_of_change(call, (&table, shard), position);
+                let millis = self.database.time_of_change(call, log, position);
                 search.narrow(position, millis.await?);
             }
             get.start_at(&search);
         }
+        if let Some(after) = get.trimmed_start(&stream, &progress) {
+            let page =
+                self.database
+                    .changes(call, log, (stream.id, link), (Some(after), 1), strong);
+            if page.await?.ok_or_else(no_such_shard)?.is_trimmed {
+                return Err(trimmed().into());
+            }
+        }
         Ok(get
-            .response(&stream, shard, &progress, self.database.now_millis())?
+            .response(
+                &stream,
+                (shard, link),
+                &progress,
+                self.database.now_millis(),
+            )?
             .into())
     }
 
@@ -130,14 +162,14 @@ impl Service {
             Some((stream, table)) => (table, stream),
             None => self.find_stream(&get.name, call).await?,
         };
-        get.check_shard(&table.value)?;
+        get.check_shard(&table.value, &stream)?;
         let (shard, range) = ((&table, get.shard), (get.after, get.limit));
-        let database = &self.database;
+        let (database, part) = (&self.database, (stream.id, get.link));
         let (page, proof) = if get.consistency == Some(Consistency::Strong) {
             let mark = get.mark.as_ref();
-            Box::pin(database.changes_with_proof(call, shard, stream.id, range, mark)).await?
+            Box::pin(database.changes_with_proof(call, shard, part, range, mark)).await?
         } else {
-            let page = database.changes(call, shard, stream.id, range, Consistency::Eventual);
+            let page = database.changes(call, shard, part, range, Consistency::Eventual);
             (page.await?, None)
         };
         let page = page.ok_or_else(no_such_shard)?;

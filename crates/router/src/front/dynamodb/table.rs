@@ -79,7 +79,7 @@ impl Service {
                 tags::list(&resource.tags(&table.value, now())?)
             }
             OnTables::ListStreams(list) => return self.list_streams(list, context).await,
-            OnTables::DescribeStream(it) => return self.describe_stream(it, call).await,
+            OnTables::DescribeStream(it) => return self.describe_stream(it, context).await,
             OnTables::GetShardIterator(get) => return self.shard_iterator(get, call).await,
             OnTables::GetRecords(get) => return self.records(get, call).await,
             OnTables::DescribeOff(name, index) => {

@@ -48,6 +48,7 @@ pub(super) async fn report(run: &Run, dropped: &Dropped) -> Option<Result<(), St
         old_image: false,
         new_image: false,
         disabled: None,
+        shard_age_millis: None,
     };
     let shard = ::dynamodb::stream::shard_id(&stream, dropped.shard);
     let (request, now) = (::triggers::uuid(rand::random()), run.admin().now_millis());

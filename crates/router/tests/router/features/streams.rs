@@ -267,3 +267,69 @@ async fn a_stream_is_read_from_a_time_and_has_its_own_tags() {
         .await;
     assert_eq!(listed, json!({"Streams": []}));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reader_goes_on_after_the_copies_for_an_index_were_trimmed() {
+    let things = Things::tuned("", enabled("KEYS_ONLY"), |tuning| tuning.stream_millis = 1).await;
+    let arn = things.describe().await["LatestStreamArn"].take();
+    things.put("p=a s=1 g=x").await;
+    things
+        .change_index("g", json!({"Create": index("by-g", "g", "", "ALL")}))
+        .await;
+    let start = |shard: &Value| {
+        shard["SequenceNumberRange"]["StartingSequenceNumber"]
+            .as_str()
+            .unwrap()
+            .to_owned()
+    };
+    let mut found = None;
+    eventually("the record and its copy are trimmed", async || {
+        let stream = things.stream(&arn).await;
+        let mut shards = stream["Shards"].as_array().unwrap().iter();
+        found = shards.find(|it| start(it)[..20].ends_with('2')).cloned();
+        found.is_some()
+    })
+    .await;
+    let shard = found.unwrap();
+    let after = |position: u64| {
+        let number = format!("{position:020}{}", &start(&shard)[20..]);
+        json!({"StreamArn": arn, "ShardId": shard["ShardId"], "ShardIteratorType": "AFTER_SEQUENCE_NUMBER", "SequenceNumber": number})
+    };
+    things
+        .refuses("GetShardIterator", after(0), "TrimmedDataAccessException")
+        .await;
+    let iterator = things.call("GetShardIterator", after(1)).await;
+    assert_eq!(
+        things.call("GetRecords", iterator).await["Records"],
+        json!([])
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stream_keeps_the_shard_age_that_it_was_enabled_with() {
+    let mut things = Things::start("", enabled("KEYS_ONLY")).await;
+    let old = things.describe().await["LatestStreamArn"].take();
+    let old_shards = things.stream(&old).await["Shards"].take();
+    let mut options = things.cluster.options();
+    options.stream_shard_age = Duration::from_secs(1);
+    let plain = std::mem::replace(&mut things.router, Client::start(options).await);
+    things.create("aged", "", &json!({})).await;
+    let update = merged(json!({"TableName": "aged"}), &enabled("KEYS_ONLY"));
+    let new =
+        things.call("UpdateTable", update).await["TableDescription"]["LatestStreamArn"].take();
+    things.until_active("aged").await;
+    let expiry = json!({"TimeToLiveSpecification": {"AttributeName": "t", "Enabled": true}});
+    things.call("UpdateTimeToLive", expiry.clone()).await;
+    things.router = plain;
+    things
+        .call(
+            "UpdateTimeToLive",
+            merged(json!({"TableName": "aged"}), &expiry),
+        )
+        .await;
+    eventually("idle shards have closed", async || {
+        things.stream(&new).await["Shards"][3].is_object()
+    })
+    .await;
+    assert_eq!(things.stream(&old).await["Shards"], old_shards);
+}

@@ -338,6 +338,7 @@ fn names_tables(operation: Op) -> bool {
         DescribeBackup,
         DescribeEndpoints,
         DescribeLimits,
+        Op::ListBulkOperations,
         Op::ListGlobalTables,
         ListTables,
     ];
