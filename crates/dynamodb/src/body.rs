@@ -46,12 +46,34 @@ pub(crate) fn to_json_around<'a>(
 
 /// The body of a read that can't leave items for a later request.
 pub(crate) fn to_json_or_refuse(response: &impl Serialize) -> Result<Vec<u8>, Error> {
-    to_json_within(response, [], MAX_JSON_BYTES).ok_or_else(|| {
-        Error::validation(format!(
-            "The response would have more than {} MiB of JSON. Read fewer items or attributes",
-            MAX_JSON_BYTES >> 20
-        ))
-    })
+    to_json_within(response, [], MAX_JSON_BYTES).ok_or_else(too_long)
+}
+
+/// A read's items don't fit into its response.
+pub(crate) fn too_long() -> Error {
+    Error::validation(format!(
+        "The response would have more than {} MiB of JSON. Read fewer items or attributes",
+        MAX_JSON_BYTES >> 20
+    ))
+}
+
+/// Says of one item after the other whether it still fits into a response. It is for responses with
+/// several outcomes, which a refusal would hide. Small items count as if they had the longest JSON.
+pub(crate) fn room_for_items() -> impl FnMut(&EncodedItem) -> bool {
+    const SMALL_BYTES: usize = 2048;
+    const LONGEST_JSON: usize = 68;
+    let mut room = MAX_JSON_BYTES;
+    move |item| {
+        let item = item.as_bytes();
+        let bytes = if item.len() <= SMALL_BYTES {
+            item.len() * LONGEST_JSON
+        } else {
+            json_bytes(item)
+        };
+        room.checked_sub(bytes)
+            .inspect(|left| room = *left)
+            .is_some()
+    }
 }
 
 /// A response's body, unless an item ends beyond `most` bytes.
@@ -159,6 +181,20 @@ pub(crate) mod tests {
     fn the_first_part_always_fits() {
         let counts = [1, 9, 10].map(|most| fitting([5, 5, 5].into_iter(), most));
         assert_eq!(counts, [1, 1, 2]);
+    }
+
+    #[test]
+    fn a_cancelled_transaction_keeps_all_reasons_and_the_items_that_fit() {
+        let items = [16, 16, 16, 16, 0].map(|it| tiny_numbers(it).into_bytes());
+        let error = crate::transaction::canceled(model::Rejected {
+            reasons: vec![Some(model::CancellationReason::ConditionFailed); 5],
+            items: (0..).zip(items).collect(),
+        });
+        let crate::Exception::TransactionCanceled(reasons) = error.exception else {
+            panic!("{error}");
+        };
+        let have_items: Vec<_> = reasons.iter().map(|it| it.item.is_some()).collect();
+        assert_eq!(have_items, [true, true, true, false, true]);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use items::{EncodedItem, KeySchema, Program};
 use model::{Consistency, Features, Key, Rejected, TableName, Write, limits};
 use serde::Serialize;
 
-use crate::body::{ItemJson, to_json, to_json_or_refuse};
+use crate::body::{ItemJson, room_for_items, to_json, to_json_or_refuse};
 use crate::capacity::{ConsumedCapacity, Detail, Units};
 use crate::cost::{self, Collection, Cost, Wanted};
 use crate::error::{CONDITION_FAILED, CONFLICT, CancellationReason};
@@ -285,9 +285,10 @@ pub fn canceled_in(rejected: Rejected, features: &[&Features]) -> Error {
     let mut reasons: Vec<_> = reasons
         .map(|(at, reason)| describe(reason, features.get(at).copied()))
         .collect();
+    let mut fits = room_for_items();
     for (position, item) in rejected.items {
         if let Some(reason) = reasons.get_mut(usize::from(position)) {
-            reason.item = Some(EncodedItem::from_bytes(item));
+            reason.item = Some(EncodedItem::from_bytes(item)).filter(&mut fits);
         }
     }
     Error::transaction_canceled(reasons)

@@ -8,7 +8,7 @@ use super::condition::Condition;
 use super::execute::returned;
 use super::item::Lookup;
 use super::statement::{Members, Statement};
-use crate::body::{ItemJson, to_json, to_json_or_refuse};
+use crate::body::{ItemJson, MAX_JSON_BYTES, room_for_items, to_json, to_json_within, too_long};
 use crate::capacity::{ConsumedCapacity, Units};
 use crate::cost::{Cost, Wanted};
 use crate::json::Json;
@@ -115,7 +115,7 @@ impl BatchExecuteStatement {
     }
 
     /// The response. `outcomes` is in the order of the statements.
-    pub fn response(&self, outcomes: &[Outcome<'_>]) -> Result<Vec<u8>, Error> {
+    pub fn response(&self, outcomes: &[Outcome<'_>]) -> Vec<u8> {
         #[derive(Serialize)]
         #[serde(rename_all = "PascalCase")]
         struct Response<'a> {
@@ -144,15 +144,24 @@ impl BatchExecuteStatement {
         } else {
             (self.wanted.capacity).report_all(reads.into_iter(), Units::plain)
         };
-        let response = Response {
+        let mut response = Response {
             responses: outcomes.iter().map(Outcome::entry).collect(),
             consumed_capacity,
         };
-        if is_read {
-            return to_json_or_refuse(&response);
+        if let Some(body) = to_json_within(&response, [], MAX_JSON_BYTES) {
+            return body;
         }
-        // A refusal would hide which writes were applied.
-        Ok(to_json(&response))
+        let mut fits = room_for_items();
+        for entry in &mut response.responses {
+            let item = entry
+                .error
+                .as_mut()
+                .map_or(&mut entry.item, |it| &mut it.item);
+            if item.take_if(|it| !fits(&it.0)).is_some() && is_read {
+                entry.error = Some(EntryError::new(too_long()));
+            }
+        }
+        to_json(&response)
     }
 }
 

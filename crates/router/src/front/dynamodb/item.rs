@@ -94,7 +94,7 @@ async fn statements(
     let plans: Vec<Result<_, _>> = plans.collect();
     BatchExecuteStatement::refuse_duplicates(plans.iter().flatten().map(|it| (it.0, &it.2)))?;
     let outcomes = executor.run_all(&plans, batch.wanted).await?;
-    Ok(executor.encode(|| batch.response(&outcomes)).await?)
+    Ok(executor.encode(|| batch.response(&outcomes)).await)
 }
 
 async fn transaction(
