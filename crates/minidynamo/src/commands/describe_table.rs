@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
 use api::v1::TableDescription;
-use client::Client;
+use client::{Client, Reason};
 use serde_json::{Value, json};
 
 use super::attributes::run as execute;
@@ -82,6 +82,9 @@ async fn definition(args: &Args, context: &Context) -> Result<Option<Value>, Fai
     match super::pages::tags(&client, &definition["Table"]["TableArn"]).await {
         Ok(tags) => definition["Tags"] = tags.into(),
         // A policy may allow the description, but not the tags.
+        Err(failure) if args.definition && failure.reason != Reason::PermissionDenied.as_str() => {
+            return Err(failure);
+        }
         Err(failure) if io::stderr().is_terminal() => {
             output::remark(&format!(
                 "warning: can't read the tags: {}",

@@ -6,7 +6,12 @@ use serde_json::Value;
 /// `DescribeTimeToLive` and perhaps `ListTagsOfResource`.
 pub(crate) fn text(definition: &Value) -> String {
     let (table, expiry) = (&definition["Table"], &definition["TimeToLiveDescription"]);
-    let mut lines = vec![line("key", &key(table, table))];
+    // These come first, because scripts count the other lines from the end.
+    let mut lines = Vec::new();
+    lines.extend(list(&table["Replicas"]).map(|it| line("replica", word(&it["RegionName"]))));
+    let tag = |it: &Value| format!("{}={}", word(&it["Key"]), word(&it["Value"]));
+    lines.extend(list(&definition["Tags"]).map(|it| line("tag", &tag(it))));
+    lines.push(line("key", &key(table, table)));
     for (label, member) in [
         ("global index", "GlobalSecondaryIndexes"),
         ("local index", "LocalSecondaryIndexes"),
@@ -33,9 +38,6 @@ pub(crate) fn text(definition: &Value) -> String {
             "off"
         },
     ));
-    lines.extend(list(&table["Replicas"]).map(|it| line("replica", word(&it["RegionName"]))));
-    let tag = |it: &Value| format!("{}={}", word(&it["Key"]), word(&it["Value"]));
-    lines.extend(list(&definition["Tags"]).map(|it| line("tag", &tag(it))));
     lines.concat()
 }
 
@@ -154,14 +156,14 @@ mod tests {
         assert_eq!(
             text(&definition),
             "\
+replica       eu-west-1
+tag           team=shop
 key           id:S, sort key at:N
 global index  by-time (creating): key at:N + id:S; has the keys, a\\nb
 vector index  similar: vector v[3] by COSINE, filter at:N; has all attributes
 stream        NEW_IMAGE
 expiry        by attribute until
 protection    off
-replica       eu-west-1
-tag           team=shop
 "
         );
     }
