@@ -91,6 +91,12 @@ pub(super) fn run<R: Role>(
     start: impl Future<Output = Result<R, Failure>>,
 ) -> Result<(), Failure> {
     logging::start(log)?;
+    // The profile `quick`. Developers know that their debug builds are slow.
+    if env!("BUILT_WITH_OPT_LEVEL").starts_with('0') && !cfg!(debug_assertions) {
+        tracing::warn!(
+            "this build is not optimised: for measuring or production, build with --release"
+        );
+    }
     descriptors::raise_limit();
     // If it stays in use, listening fails with advice.
     ports::taken(&[admin_listen], admin_listen);
