@@ -10,20 +10,13 @@
 use model::ShardId;
 use raft::Index;
 
-use super::group::{Group, Running};
+use super::group::{EarlyRead, Group, Running};
 use super::requests::read_now;
 use super::state::{Turn, Worker};
 use crate::operation::{Request, Shortcut};
 
 /// A busy leader announces its commits a tick late.
 const LONGEST_WAIT_MILLIS: u64 = 80;
-
-/// A read that waits for its index.
-pub(super) struct EarlyRead {
-    index: Index,
-    until_millis: u64,
-    request: Request,
-}
 
 impl EarlyRead {
     pub(super) fn new(request: Request, index: Index, turn: &Turn) -> Self {

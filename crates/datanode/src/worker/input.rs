@@ -7,6 +7,7 @@ use raft::{Body, Fetch, Fetched, Index, Learner, Membership, Replica, ReplicaId,
 
 use super::log_budget::KeptFor;
 use super::log_size::LogSize;
+use super::status::{ReplicaStatus, ReplicaSummary};
 use crate::operation::Request;
 use crate::wire::PeerMessage;
 
@@ -145,12 +146,12 @@ pub enum Input {
         /// If set, only the replicas of this table.
         table: Option<TableId>,
         /// Gets one status per replica.
-        answer: Callback<Vec<super::ReplicaStatus>>,
+        answer: Callback<Vec<ReplicaStatus>>,
     },
     /// The same for their summaries.
     Summarize {
         table: Option<TableId>,
-        answer: Callback<Vec<super::ReplicaSummary>>,
+        answer: Callback<Vec<ReplicaSummary>>,
     },
     /// The disk's free space has changed. Until the first such input, the worker assumes that there
     /// is enough.

@@ -5,7 +5,7 @@
 //! needed until a leader or the member itself says otherwise.
 
 use model::ShardId;
-use raft::{FollowerProgress, FollowerState, Index, Term};
+use raft::{FollowerProgress, FollowerState, Index};
 
 use super::group::{Group, Running};
 use super::state::Worker;
@@ -15,15 +15,6 @@ const NODE_FETCH_BYTES: usize = 16 << 20;
 /// They take at most this fraction of the peer's backlog, so that it never gets full of them.
 const BACKLOG_PART: usize = 8;
 const LEAST_FETCH_BYTES: usize = 16 << 10;
-
-/// See the [module](self).
-#[derive(Debug, Default)]
-pub(super) struct Lagging {
-    /// The last term that this replica has led, and the first needed entry when it began.
-    inherited: (Term, Index),
-    /// This replica has purged needed entries up to here. Later ones don't help a member that lacks these.
-    given_up: Index,
-}
 
 impl Worker {
     /// Shares the window for fetched entries between the groups that send some.

@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 
 use model::ShardId;
 
-use super::compaction::PIN_FACTOR;
 use crate::tuning::Tuning;
 
+/// Without drawing on the budget, a group keeps this many times its part for a member's snapshot.
+pub(super) const PIN_FACTOR: u64 = 4;
 /// The largest default of the budget. A start reads the whole log, and a log is long just when the
 /// majority depends on its node.
 pub(crate) const MOST_DEFAULT_BYTES: u64 = 4 << 30;

@@ -2,7 +2,7 @@
 //! when an installed one takes effect.
 
 use model::ShardId;
-use raft::{Fitness, Index, Membership, ReplicaId, Term};
+use raft::{Fitness, FollowerProgress, Index, Membership, ReplicaId, Term};
 
 use super::group::{Group, Installing, Retry, Running};
 use super::input::Callback;
@@ -10,6 +10,23 @@ use super::output::ApplyJob;
 use super::state::{Turn, Worker};
 
 impl Worker {
+    pub(super) fn snapshot_begun(&mut self, shard: ShardId, to: ReplicaId, turn: &mut Turn) {
+        self.with_running(shard, turn, |group| {
+            // The durable index is 0 for a moment after a start.
+            let index = group.durable.max(group.replica.snapshot_point().0);
+            group.transfers.begin(to, index);
+        });
+    }
+
+    /// Tells operators when the first member is outrun, and when the last one has caught up.
+    pub(super) fn report_outrun(&mut self, has_outrun: bool, turn: &mut Turn) {
+        if std::mem::replace(&mut self.has_outrun, has_outrun) != has_outrun {
+            let text = "writes outrun the snapshots that it sends, so a replica stays behind: check \
+                        that replica's disk and network, or raise --catch-up-space";
+            turn.outputs.outrun = Some(if has_outrun { text } else { "" }.to_owned());
+        }
+    }
+
     pub(super) fn snapshot_sent(
         &mut self,
         shard: ShardId,
@@ -116,6 +133,26 @@ impl Worker {
 const RETRY_TICKS: (u64, u64) = (20, 600);
 
 impl Running {
+    /// Called once per tick.
+    pub(super) fn follow_transfers(&mut self, followers: &[FollowerProgress]) {
+        let learner = self.learner();
+        self.transfers.follow(&mut self.replica, learner, followers);
+    }
+
+    /// The lowest index after which a learner, or a voter with a snapshot, needs the log.
+    pub(super) fn pinned(&self) -> Option<Index> {
+        self.pinned_for(&self.replica.progress())
+    }
+
+    pub(super) fn pinned_for(&self, followers: &[FollowerProgress]) -> Option<Index> {
+        let purged = self.replica.snapshot_point().0;
+        followers
+            .iter()
+            .filter_map(|it| self.transfers.pin(it, self.learner()))
+            .filter(|it| *it >= purged)
+            .min()
+    }
+
     /// Schedules a snapshot again that a follower did not accept, with back-off. The cause may
     /// last, and each attempt reads the whole state.
     pub(super) fn snapshot_failed(&mut self, to: ReplicaId, ticks: u64) {

@@ -7,10 +7,9 @@ use raft::{Fitness, Index, PersistToken, Replica};
 use storage::log::Record;
 
 use super::absences::Absences;
-use super::at_least::EarlyRead;
 use super::clock::WallClock;
 use super::disks::Disks;
-use super::group::{Group, Running};
+use super::group::{EarlyRead, Group, Running};
 use super::input::Callback;
 use super::levels::Levels;
 use super::output::Outputs;

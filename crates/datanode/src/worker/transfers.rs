@@ -7,11 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use model::ShardId;
-use raft::{Fitness, FollowerProgress, FollowerState, Index, ReplicaId};
-
-use super::group::Running;
-use super::state::{Turn, Worker};
+use raft::{Fitness, FollowerProgress, FollowerState, Index, Replica, ReplicaId};
 
 /// The shortest and the longest wait of an outrun voter. With ticks of 50 ms, a second and ten minutes.
 const WAIT_TICKS: (u64, u64) = (20, 12_000);
@@ -93,19 +89,21 @@ impl Transfers {
     pub(super) fn has_outrun(&self) -> bool {
         self.0.values().any(|it| it.outrun > 0)
     }
-}
 
-impl Running {
     /// Called once per tick. A replica that does not lead has no followers.
-    pub(super) fn follow_transfers(&mut self, followers: &[FollowerProgress]) {
-        let (learner, replica) = (self.learner(), &mut self.replica);
+    pub(super) fn follow(
+        &mut self,
+        replica: &mut Replica,
+        learner: Option<ReplicaId>,
+        followers: &[FollowerProgress],
+    ) {
         let fails = |it: &FollowerProgress| {
             Some(it.id) != learner
                 && (!it.active
                     || it.fitness == Fitness::Full
                     || it.state == FollowerState::Snapshot)
         };
-        self.transfers.0.retain(|&id, transfer| {
+        self.0.retain(|&id, transfer| {
             let Some(member) = followers.iter().find(|it| it.id == id) else {
                 return false;
             };
@@ -131,42 +129,16 @@ impl Running {
         });
     }
 
-    /// The lowest index after which a learner, or a voter with a snapshot, needs the log.
-    pub(super) fn pinned(&self) -> Option<Index> {
-        self.pinned_for(&self.replica.progress())
-    }
-
-    pub(super) fn pinned_for(&self, followers: &[FollowerProgress]) -> Option<Index> {
-        let pin =
-            |member: &FollowerProgress| match self.transfers.0.get(&member.id).map(|it| it.stage) {
-                Some(Stage::Sending(index)) => Some(index),
-                Some(Stage::CatchingUp { .. }) => Some(member.matched),
-                _ => (self.learner() == Some(member.id)).then_some(member.matched),
-            };
-        let purged = self.replica.snapshot_point().0;
-        followers
-            .iter()
-            .filter_map(pin)
-            .filter(|it| *it >= purged)
-            .min()
-    }
-}
-
-impl Worker {
-    pub(super) fn snapshot_begun(&mut self, shard: ShardId, to: ReplicaId, turn: &mut Turn) {
-        self.with_running(shard, turn, |group| {
-            // The durable index is 0 for a moment after a start.
-            let index = group.durable.max(group.replica.snapshot_point().0);
-            group.transfers.begin(to, index);
-        });
-    }
-
-    /// Tells operators when the first member is outrun, and when the last one has caught up.
-    pub(super) fn report_outrun(&mut self, has_outrun: bool, turn: &mut Turn) {
-        if std::mem::replace(&mut self.has_outrun, has_outrun) != has_outrun {
-            let text = "writes outrun the snapshots that it sends, so a replica stays behind: check \
-                        that replica's disk and network, or raise --catch-up-space";
-            turn.outputs.outrun = Some(if has_outrun { text } else { "" }.to_owned());
+    /// The index after which a member needs the log, if it is the learner or has a snapshot.
+    pub(super) fn pin(
+        &self,
+        member: &FollowerProgress,
+        learner: Option<ReplicaId>,
+    ) -> Option<Index> {
+        match self.0.get(&member.id).map(|it| it.stage) {
+            Some(Stage::Sending(index)) => Some(index),
+            Some(Stage::CatchingUp { .. }) => Some(member.matched),
+            _ => (learner == Some(member.id)).then_some(member.matched),
         }
     }
 }

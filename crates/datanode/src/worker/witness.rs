@@ -10,8 +10,8 @@ use api::Error;
 use model::ShardId;
 use raft::{Fitness, FollowerState};
 
-use super::compaction::PIN_FACTOR;
-use super::group::{Group, Running, no_leader};
+use super::group::{Group, Running, Witness, no_leader};
+use super::log_budget::PIN_FACTOR;
 use super::requests::stopped;
 use super::state::{Turn, Worker};
 use crate::tuning::Tuning;
@@ -20,12 +20,6 @@ use crate::tuning::Tuning;
 pub(super) const PATIENCE_MILLIS: u64 = 5 * 60_000;
 /// The same without a hole, for which the controller could replace it. Confirming one takes less.
 pub(super) const PATIENCE_WITHOUT_HOLE_MILLIS: u64 = 40_000;
-
-pub(super) struct Witness {
-    /// Why it can't apply.
-    pub(super) detail: String,
-    waited_millis: u64,
-}
 
 impl Worker {
     /// Stops the replica instead if the others can't be a majority, or no repair needs its vote.

@@ -1,12 +1,65 @@
-//! Keeps the router's layers: each folder of `src` uses only itself and those below it.
+//! Keeps the layers of the router, and of the data node's worker: none names a module above it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// From the bottom up.
-const LAYERS: [&str; 3] = ["core", "work", "front"];
-/// The files that put the layers together.
-const ASSEMBLY: [&str; 4] = ["bench_support", "lib", "registration", "router"];
+/// The modules in one folder.
+struct Layers {
+    /// Relative to this crate.
+    folder: &'static str,
+    /// The folder's path in code.
+    root: &'static str,
+    /// The modules of each layer, from the bottom up.
+    modules: &'static [&'static [&'static str]],
+    /// The modules that put the layers together.
+    assembly: &'static [&'static str],
+}
+
+const ROUTER: Layers = Layers {
+    folder: "src",
+    root: "crate::",
+    modules: &[&["core"], &["work"], &["front"]],
+    assembly: &["bench_support", "lib", "registration", "router"],
+};
+
+const WORKER: Layers = Layers {
+    folder: "../datanode/src/worker",
+    root: "crate::worker::",
+    modules: &[
+        &["input", "log_budget", "log_size", "output", "status"],
+        // Parts of the state.
+        &[
+            "absences",
+            "clock",
+            "disks",
+            "freshness",
+            "levels",
+            "preferred_leader",
+            "relied",
+            "throttle",
+            "transfers",
+        ],
+        &["group"],
+        &["state"],
+        // The steps of a turn.
+        &[
+            "at_least",
+            "checkpoints",
+            "compaction",
+            "damage",
+            "effects",
+            "flush",
+            "lagging",
+            "leadership",
+            "members",
+            "quiesce",
+            "requests",
+            "snapshots",
+            "witness",
+        ],
+    ],
+    assembly: &["tests"],
+};
 
 fn files(path: &Path) -> Vec<PathBuf> {
     match fs::read_dir(path) {
@@ -15,50 +68,70 @@ fn files(path: &Path) -> Vec<PathBuf> {
     }
 }
 
-/// The lines that reach beyond the `allowed` layers. `depth` is the number of modules above the
-/// file's code. Comments may link to anything.
-fn upward<'a>(code: &'a str, depth: usize, allowed: &[&str]) -> Vec<&'a str> {
+/// The lines that reach into `root` beyond the `allowed` modules. The file's code is `depth` modules
+/// below `root`. Comments may link to anything.
+fn upward<'a>(code: &'a str, root: &str, depth: usize, allowed: &[&str]) -> Vec<&'a str> {
     let is_allowed = |path: &str| {
         allowed
             .iter()
             .any(|it| path.starts_with(&format!("{it}::")))
     };
-    let roots = ["crate::".to_owned(), "super::".repeat(depth)];
+    let mut in_tests = false;
     let is_upward = |line: &&str| {
+        in_tests = *line == "mod tests {" || (in_tests && *line != "}");
+        let parents = "super::".repeat(depth + usize::from(in_tests));
+        let roots = [root.to_owned(), parents];
         let mut paths = roots.iter().flat_map(|root| line.split(root).skip(1));
         !line.trim_start().starts_with("//") && !paths.all(is_allowed)
     };
     code.lines().filter(is_upward).collect()
 }
 
-#[test]
-fn no_layer_uses_one_above_it() {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+fn check(layers: &Layers) {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(layers.folder);
     let mut found = Vec::new();
     for file in files(&source) {
         let module = file.strip_prefix(&source).unwrap().with_extension("");
         let top = module.iter().next().unwrap().to_str().unwrap();
-        let Some(layer) = LAYERS.iter().position(|it| *it == top) else {
-            assert!(ASSEMBLY.contains(&top), "{top} belongs into a layer");
+        let Some(layer) = layers.modules.iter().position(|it| it.contains(&top)) else {
+            assert!(layers.assembly.contains(&top), "{top} belongs into a layer");
             continue;
         };
         let code = fs::read_to_string(&file).unwrap();
-        let lines = upward(&code, module.iter().count(), &LAYERS[..=layer]);
+        let allowed = layers.modules[..=layer].concat();
+        let lines = upward(&code, layers.root, module.iter().count(), &allowed);
         found.extend(lines.iter().map(|it| format!("{}: {it}", file.display())));
     }
     assert!(found.is_empty(), "{found:#?}");
 }
 
 #[test]
+fn no_layer_of_the_router_uses_one_above_it() {
+    check(&ROUTER);
+}
+
+#[test]
+fn no_layer_of_the_worker_uses_one_above_it() {
+    check(&WORKER);
+}
+
+#[test]
+fn inline_tests_are_one_module_deeper() {
+    let code = "mod tests {\nuse super::*;\nuse super::super::state;\n}\nuse super::Worker;";
+    let found = upward(code, WORKER.root, 1, &["group"]);
+    assert_eq!(found, ["use super::super::state;", "use super::Worker;"]);
+}
+
+#[test]
 fn every_way_upwards_is_noticed() {
     let fine = "//! [a](crate::work)\nuse crate::core::admin;\nuse super::admin;";
-    assert_eq!(upward(fine, 2, &["core"]), [""; 0]);
+    assert_eq!(upward(fine, ROUTER.root, 2, &["core"]), [""; 0]);
     for line in [
         "use crate::work::triggers;",
         "use crate::{core::admin, work};",
         "use crate::RouterService;",
         "let service = super::super::front::dynamodb::Service::new();",
     ] {
-        assert_eq!(upward(line, 2, &["core"]), [line]);
+        assert_eq!(upward(line, ROUTER.root, 2, &["core"]), [line]);
     }
 }

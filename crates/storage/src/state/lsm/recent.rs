@@ -19,7 +19,7 @@
 //! During a write, a read may return the old value, even after another read has returned the new
 //! one. [`StateStore::get`] allows this.
 //!
-//! Only items are cached, because a shard in operation doesn't read other kinds of keys.
+//! Only items are cached. The crate `shard` caches the other keys that it reads often, in `HotRecords`.
 //!
 //! [`StateStore::get`]: crate::state::StateStore::get
 
