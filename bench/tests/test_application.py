@@ -5,9 +5,9 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 import pytest
-from application_report import HEADLINES, SYSTEMS, as_markdown, draw, rounded
-from clients import Flood
-from orders import GET, ORDER, PLAIN_PUT, READS, TABLE, TRANSACTION, WRITES, Request, check_answer, expand
+from measuring.application_report import HEADLINES, SYSTEMS, as_markdown, draw, rounded
+from measuring.clients import Flood
+from measuring.orders import GET, ORDER, PLAIN_PUT, READS, TABLE, TRANSACTION, WRITES, Request, check_answer, expand
 from test_clients import record
 
 COUNT, QUERY = 200, READS["Query of 20"]

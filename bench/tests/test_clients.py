@@ -11,12 +11,23 @@ import pytest
 from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
-from clients import Flood, Served, flooding, shares, signed_flood
-from compare_ratios import WORKS
-from items import Item, item_with, key, nth_key
-from native_clients import ACK, DATA, END_HEADERS, END_STREAM, HEADERS, PING, WINDOW_UPDATE, Etcd, Redis, frame
-from processes import wait_until
-from protocol import Endpoint, Key, headers, signed
+from measuring.clients import Flood, Served, flooding, shares, signed_flood
+from measuring.compare_ratios import WORKS
+from measuring.items import Item, item_with, key, nth_key
+from measuring.native_clients import (
+    ACK,
+    DATA,
+    END_HEADERS,
+    END_STREAM,
+    HEADERS,
+    PING,
+    WINDOW_UPDATE,
+    Etcd,
+    Redis,
+    frame,
+)
+from measuring.processes import wait_until
+from measuring.protocol import Endpoint, Key, headers, signed
 
 
 def record(flood: Flood, answer: bytes = b"{}") -> tuple[list[tuple[str, Any]], Served]:

@@ -5,14 +5,14 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 import pytest
-from clients import Served
-from command_line import ROOT
-from compare_main import parse
-from compare_plot import BOTTOM, PANEL_HEIGHT, draw, short
-from compare_ratios import GET, PUT, Point, chosen, ratio, scenarios, sides
-from compare_report import Json, as_text, figures_of, ratio_row, results, summary
-from svg import WIDTH, ticks
-from usage import Observed, Used
+from measuring.clients import Served
+from measuring.command_line import ROOT
+from measuring.compare_main import parse
+from measuring.compare_plot import BOTTOM, PANEL_HEIGHT, draw, short
+from measuring.compare_ratios import GET, PUT, Point, chosen, ratio, scenarios, sides
+from measuring.compare_report import Json, as_text, figures_of, ratio_row, results, summary
+from measuring.svg import WIDTH, ticks
+from measuring.usage import Observed, Used
 
 
 def published() -> Json:

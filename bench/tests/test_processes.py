@@ -3,8 +3,8 @@
 from pathlib import Path
 
 import pytest
-from machine import UNKNOWN, filesystem, first_line, processor
-from processes import started
+from measuring.machine import UNKNOWN, filesystem, first_line, processor
+from measuring.processes import started
 
 
 def test_a_server_is_waited_for_and_ends_with_its_block(monkeypatch: pytest.MonkeyPatch) -> None:

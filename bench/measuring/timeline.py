@@ -2,8 +2,8 @@
 
 from typing import NamedTuple
 
-from clients import OPERATIONS, Sample, percentile
-from svg import LEFT, RIGHT, Axis, band, document, line, text
+from .clients import OPERATIONS, Sample, percentile
+from .svg import LEFT, RIGHT, Axis, band, document, line, text
 
 HEIGHT = 472
 TOP, PANEL, GAP = 124, 135, 48

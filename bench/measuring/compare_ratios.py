@@ -7,7 +7,7 @@ remove the dead versions that it is about.
 import sys
 from typing import NamedTuple
 
-from items import ITEM_BYTES
+from .items import ITEM_BYTES
 
 LARGE_BYTES, FEW_ITEMS, DELETES, UPDATES = 100_000, 100_000, 300_000, 15_000
 # These three give the name in reports for each name in JSON.

@@ -7,11 +7,11 @@ from argparse import Namespace
 from contextlib import AbstractContextManager, ExitStack
 from typing import Any
 
-from clients import Flood, Served, flooding, signed_flood
-from compare_ratios import DELETES, FEW_ITEMS, GET, LARGE_BYTES, PUT, SYSTEMS, TRANSACT, UPDATES, Point, Side
-from compare_report import Runs, figures_of, progress_line
-from compare_systems import etcd_leader, running
-from items import (
+from .clients import Flood, Served, flooding, signed_flood
+from .compare_ratios import DELETES, FEW_ITEMS, GET, LARGE_BYTES, PUT, SYSTEMS, TRANSACT, UPDATES, Point, Side
+from .compare_report import Runs, figures_of, progress_line
+from .compare_systems import etcd_leader, running
+from .items import (
     ITEM_BYTES,
     PARTITION_ITEMS,
     SHARDS,
@@ -24,11 +24,11 @@ from items import (
     nth_key,
     write_batch,
 )
-from machine import CORES
-from native_clients import Etcd, Redis, Writers
-from processes import Cluster, progress
-from protocol import Connection
-from usage import io_counters, observing, wait_for_rest
+from .machine import CORES
+from .native_clients import Etcd, Redis, Writers
+from .processes import Cluster, progress
+from .protocol import Connection
+from .usage import io_counters, observing, wait_for_rest
 
 TABLE = "items"
 # Under its first transactions, ZooKeeper's compiler takes a fifth of the machine.

@@ -19,9 +19,10 @@ import numpy as np
 import orjson
 import psycopg
 from numpy.typing import NDArray
-from processes import DYNAMODB, free_address, started
-from protocol import headers
-from vector_data import CACHE, FILTERS, NEAREST, Data
+
+from .processes import DYNAMODB, free_address, started
+from .protocol import headers
+from .vector_data import CACHE, FILTERS, NEAREST, Data
 
 # Gets the number of a query, and returns the numbers of the vectors that it finds.
 Search = Callable[[int], list[int]]

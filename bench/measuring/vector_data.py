@@ -10,10 +10,11 @@ import numpy as np
 import onnxruntime
 from huggingface_hub import hf_hub_download
 from numpy.typing import NDArray
-from processes import report
 from tokenizers import Tokenizer
 
-CACHE = Path(__file__).resolve().parent.parent / "target/vectors"
+from .processes import report
+
+CACHE = Path(__file__).resolve().parents[2] / "target/vectors"
 MODEL = "Xenova/all-MiniLM-L6-v2"
 QUERIES = 500
 TEXTS = 100_000

@@ -13,10 +13,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from clients import Sample, light_client
-from items import SHARDS, create, item_with, nth_key
-from processes import Binary, Cluster, progress
-from svg import LEFT, RIGHT, band, document, panel, text
+from .clients import Sample, light_client
+from .items import SHARDS, create, item_with, nth_key
+from .processes import Binary, Cluster, progress
+from .svg import LEFT, RIGHT, band, document, panel, text
 
 TABLE, ITEMS, ITEM_BYTES = "items", 10_000, 1024
 # Of each operation. A connection sends a request every two seconds, so that a slow answer seldom delays the next one.

@@ -7,15 +7,15 @@ import sys
 import time
 from pathlib import Path
 
-from command_line import ROOT, add_server_options, apply_server_options, between, new_parser, write_result
-from compare_indexes import measure_indexes
-from compare_plot import draw
-from compare_ratios import chosen, sides
-from compare_report import Json, Runs, as_text, results
-from compare_runs import run_scenario
-from items import REPLICAS, SHARDS
-from machine import describe_machine, first_line
-from processes import progress, report
+from .command_line import ROOT, add_server_options, apply_server_options, between, new_parser, write_result
+from .compare_indexes import measure_indexes
+from .compare_plot import draw
+from .compare_ratios import chosen, sides
+from .compare_report import Json, Runs, as_text, results
+from .compare_runs import run_scenario
+from .items import REPLICAS, SHARDS
+from .machine import describe_machine, first_line
+from .processes import progress, report
 
 # For each option: its values, its default, that with --quick, and its meaning.
 SIZES = {

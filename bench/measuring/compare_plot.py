@@ -2,9 +2,9 @@
 
 import math
 
-from compare_ratios import MAIN_WORKS, WORKS, Point
-from compare_report import Json
-from svg import LEFT, WIDTH, Axis, document, line, rectangle, text
+from .compare_ratios import MAIN_WORKS, WORKS, Point
+from .compare_report import Json
+from .svg import LEFT, WIDTH, Axis, document, line, rectangle, text
 
 # The colour and the label of each system.
 Legend = dict[str, tuple[str, str]]

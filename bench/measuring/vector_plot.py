@@ -2,7 +2,7 @@
 
 import math
 
-from svg import WIDTH, document, line, text
+from .svg import WIDTH, document, line, text
 
 # For each system, its points: recall, and searches per second.
 Curves = dict[str, list[tuple[float, float]]]

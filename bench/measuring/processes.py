@@ -15,7 +15,7 @@ from pathlib import Path
 from statistics import median
 from typing import IO, Any, NamedTuple, TypeVar
 
-from protocol import Endpoint, headers
+from .protocol import Endpoint, headers
 
 T = TypeVar("T")
 

@@ -16,11 +16,11 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
-from clients import Flood, flooding
-from faults_backlogs import Fault, Run, Sample
-from function import create_trigger, start_function
-from items import SHARDS, create, fill, index, item_with, key, until_active
-from processes import Binary, Cluster, Process, progress, report, wait_until
+from .clients import Flood, flooding
+from .faults_backlogs import Fault, Run, Sample
+from .function import create_trigger, start_function
+from .items import SHARDS, create, fill, index, item_with, key, until_active
+from .processes import Binary, Cluster, Process, progress, report, wait_until
 
 TABLE, ITEM_BYTES, CLIENTS, TRIGGER_BATCH = "busy", 4000, 128, 500
 SETUP_TIMEOUT_SECONDS = 3600

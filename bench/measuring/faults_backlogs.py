@@ -3,8 +3,8 @@
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from processes import report
-from svg import LEFT, RIGHT, band, document, panel, text, ticks
+from .processes import report
+from .svg import LEFT, RIGHT, band, document, panel, text, ticks
 
 TOP, PANEL, GAP = 124, 64, 44
 # A backlog has returned once so many samples in a row are at its level.

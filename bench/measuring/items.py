@@ -9,8 +9,8 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from typing import Any
 
-from processes import progress, wait_until
-from protocol import Connection, Endpoint, Refused
+from .processes import progress, wait_until
+from .protocol import Connection, Endpoint, Refused
 
 Item = dict[str, dict[str, str]]
 

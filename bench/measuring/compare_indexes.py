@@ -8,10 +8,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from typing import Any
 
-from clients import Flood, Served, flooding, nearest_rank
-from items import PARTITION_ITEMS, Item, create, fill, index, key, until_active
-from processes import Binary, Cluster, progress, report, spread, wait_until
-from usage import observing, used_so_far
+from .clients import Flood, Served, flooding, nearest_rank
+from .items import PARTITION_ITEMS, Item, create, fill, index, key, until_active
+from .processes import Binary, Cluster, progress, report, spread, wait_until
+from .usage import observing, used_so_far
 
 CLIENTS, ITEMS, BACKFILL_ITEMS = 64, 20_000, 1_000_000
 # The indexed attributes of each table.

@@ -8,7 +8,7 @@ import threading
 import time
 from contextlib import closing, suppress
 
-from processes import DYNAMODB, describe
+from .processes import DYNAMODB, describe
 
 
 class Received:

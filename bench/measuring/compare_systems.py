@@ -6,9 +6,9 @@ from argparse import Namespace
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 
-from items import item_with, nth_key
-from processes import Binary, Cluster, free_address, new_addresses, wait_until
-from protocol import KEYS_FILE, Endpoint
+from .items import item_with, nth_key
+from .processes import Binary, Cluster, free_address, new_addresses, wait_until
+from .protocol import KEYS_FILE, Endpoint
 
 
 @contextmanager

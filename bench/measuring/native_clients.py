@@ -16,8 +16,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from statistics import fmean
 
-from clients import PERCENTILES, Served, nearest_rank, shares
-from items import ITEM_BYTES
+from .clients import PERCENTILES, Served, nearest_rank, shares
+from .items import ITEM_BYTES
 
 TIMEOUT_SECONDS = 30
 # HTTP/2 (RFC 9113): the types of frames, their flags, and the first window of a connection.

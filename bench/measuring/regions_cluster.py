@@ -12,8 +12,8 @@ import urllib.request
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
-from processes import ZOOKEEPER_JARS, Process, started, wait_until
-from protocol import Endpoint
+from .processes import ZOOKEEPER_JARS, Process, started, wait_until
+from .protocol import Endpoint
 
 REGIONS = ("a", "b", "c")
 # A private mount covers it. `ip netns` keeps its names there too.

@@ -3,12 +3,12 @@
 import sys
 from pathlib import Path
 
-from command_line import ROOT, add_server_options, apply_server_options, between, new_parser, write_result
-from faults_backlogs import draw_backlogs, report_backlogs
-from faults_busy import measure_busy
-from faults_disk import as_text, draw, measure_disk
-from faults_repair import measure_repair
-from processes import Binary, report
+from .command_line import ROOT, add_server_options, apply_server_options, between, new_parser, write_result
+from .faults_backlogs import draw_backlogs, report_backlogs
+from .faults_busy import measure_busy
+from .faults_disk import as_text, draw, measure_disk
+from .faults_repair import measure_repair
+from .processes import Binary, report
 
 
 def main() -> None:

@@ -25,13 +25,13 @@ from pathlib import Path
 from statistics import mean, median
 from typing import NamedTuple
 
-from clients import OPERATIONS, Flood, flooding, light_client, percentile
-from processes import DYNAMODB, DYNAMODB_OF_SERVERS, Binary, megabytes, report, spread
-from vector_data import FILTERS, QUERIES, TEXTS, Data, fashion, nearest, tenfold, texts
-from vector_plot import Curves, draw
-from vector_systems import TABLE, Connect, Table, code_bytes, dynoxide, flat_index, one_node, postgres, search_body
+from .clients import OPERATIONS, Flood, flooding, light_client, percentile
+from .processes import DYNAMODB, DYNAMODB_OF_SERVERS, Binary, megabytes, report, spread
+from .vector_data import FILTERS, QUERIES, TEXTS, Data, fashion, nearest, tenfold, texts
+from .vector_plot import Curves, draw
+from .vector_systems import TABLE, Connect, Table, code_bytes, dynoxide, flat_index, one_node, postgres, search_body
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 CLIENTS, ROUNDS = 8, 3
 RECALL = 0.99
 EF_SEARCH = (10, 14, 20, 28, 40, 56, 80, 112, 160, 224, 320, 450, 640, 1000)

@@ -4,9 +4,9 @@ from collections.abc import Iterable
 from statistics import median
 from typing import Any
 
-from compare_ratios import SYSTEMS, Point, Ratio, Side
-from processes import spread
-from usage import Observed
+from .compare_ratios import SYSTEMS, Point, Ratio, Side
+from .processes import spread
+from .usage import Observed
 
 Json = dict[str, Any]
 # The figures of each round.

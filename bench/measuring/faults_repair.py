@@ -14,9 +14,9 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any
 
-from items import REPLICAS, SHARDS, create, fill, item_with, key
-from processes import Binary, Cluster, megabytes, progress, report, wait_until
-from protocol import Refused
+from .items import REPLICAS, SHARDS, create, fill, item_with, key
+from .processes import Binary, Cluster, megabytes, progress, report, wait_until
+from .protocol import Refused
 
 TABLE, LARGE_BYTES, SMALL_BYTES, CLIENTS = "items", 100_000, 100, 8
 CALM_SECONDS, PHASE_TIMEOUT_SECONDS = 20, 3600

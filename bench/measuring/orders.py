@@ -11,10 +11,10 @@ import time
 import uuid
 from typing import Any, NamedTuple
 
-from compare_indexes import STREAM
-from items import BATCH_ITEMS, SHARDS, TEXT, fill, until_active, write_batch
-from processes import wait_until
-from protocol import Endpoint
+from .compare_indexes import STREAM
+from .items import BATCH_ITEMS, SHARDS, TEXT, fill, until_active, write_batch
+from .processes import wait_until
+from .protocol import Endpoint
 
 # The second has the same items, but no index, stream or archive.
 TABLE, PLAIN_TABLE = "orders", "plain"

@@ -3,10 +3,10 @@
 import math
 from collections.abc import Callable, Iterable
 
-from compare_plot import BOTTOM, DARK, LEGEND, LIGHT, bars, legend
-from compare_report import summary
-from orders import BATCH, GET, PLAIN_PUT, PUT, READS, TRANSACTION
-from svg import LEFT, RIGHT, document
+from .compare_plot import BOTTOM, DARK, LEGEND, LIGHT, bars, legend
+from .compare_report import summary
+from .orders import BATCH, GET, PLAIN_PUT, PUT, READS, TRANSACTION
+from .svg import LEFT, RIGHT, document
 
 # The figures of each round, by system and request.
 Rounds = dict[str, dict[str, list[dict[str, float]]]]

@@ -10,9 +10,9 @@ import tomllib
 from collections.abc import Callable
 from pathlib import Path
 
-from processes import progress
+from .processes import progress
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 BUILT = str(ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "dist/minidynamo")
 
 

@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from svg import LEFT, RIGHT, document, panel, text, ticks
+from .svg import LEFT, RIGHT, document, panel, text, ticks
 
 TOP, PANEL, GAP = 92, 150, 52
 BOTTOM = TOP + 2 * PANEL + GAP

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from clients import Flood, Served, flooding
-from processes import Cluster, cpu_seconds, report, wait_until
+from .clients import Flood, Served, flooding
+from .processes import Cluster, cpu_seconds, report, wait_until
 
 
 class Run(NamedTuple):

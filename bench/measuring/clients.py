@@ -17,8 +17,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
-from processes import DYNAMODB, DYNAMODB_OF_SERVERS, started, wait_until
-from protocol import KEY, Endpoint, Key, Refused, headers, request_text, signed
+from .processes import DYNAMODB, DYNAMODB_OF_SERVERS, started, wait_until
+from .protocol import KEY, Endpoint, Key, Refused, headers, request_text, signed
 
 OPERATIONS = ("GetItem", "PutItem")
 # Of each operation.
