@@ -14,6 +14,7 @@ from .processes import progress
 
 ROOT = Path(__file__).resolve().parents[2]
 BUILT = str(ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "dist/minidynamo")
+BINARY_HELP = "the binary to measure (default: that of profile dist)"
 
 
 def new_parser(name: str, description: str | None) -> argparse.ArgumentParser:
@@ -40,8 +41,23 @@ def program(path: str) -> str:
 
 def parser_with_binary(description: str | None) -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("binary", nargs="?", type=program, default=BUILT, help="(default: that of profile dist)")
+    parser.add_argument("first", nargs="?", metavar="BINARY", help="the same as --binary")
+    parser.add_argument("--binary", metavar="FILE", help=BINARY_HELP)
     return parser
+
+
+def parse_with_binary(parser: argparse.ArgumentParser) -> argparse.Namespace:
+    """For `parser_with_binary`. Beside --binary, the first argument is the `other` binary, if the command takes one."""
+    options = parser.parse_args()
+    try:
+        if options.binary and options.first:
+            if "other" not in options or options.other:
+                parser.error("the binary is given twice: leave out --binary or the first argument")
+            options.other = program(options.first)
+        options.binary = program(next(it for it in (options.binary, options.first, BUILT) if it is not None))
+    except argparse.ArgumentTypeError as error:
+        parser.error(str(error))
+    return options
 
 
 def add_server_options(parser: argparse.ArgumentParser) -> None:
@@ -49,15 +65,15 @@ def add_server_options(parser: argparse.ArgumentParser) -> None:
         "--directory", type=Path, default=tempfile.gettempdir(), metavar="DIR",
         help="the parent of the servers' temporary data; use a disk, so that syncs have their real cost",
     )
-    parser.add_argument("--minidynamo", default=BUILT, metavar="FILE", help="the binary (default: profile dist)")
+    parser.add_argument("--binary", "--minidynamo", default=BUILT, metavar="FILE", help=BINARY_HELP)
 
 
 def apply_server_options(options: argparse.Namespace) -> None:
-    if not Path(options.minidynamo).is_file():
-        sys.exit(f"{options.minidynamo} is missing: run `cargo build --profile dist`, or correct --minidynamo")
+    if not Path(options.binary).is_file():
+        sys.exit(f"{options.binary} is missing: run `cargo build --profile dist`, or correct --binary")
     if not options.directory.is_dir():
         sys.exit(f"{options.directory} is no directory: choose another --directory")
-    options.minidynamo = os.path.abspath(options.minidynamo)
+    options.binary = os.path.abspath(options.binary)
     tempfile.tempdir = str(options.directory.resolve())
     # Leaving the open blocks ends each server, and removes its data.
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):

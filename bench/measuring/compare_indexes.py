@@ -123,7 +123,7 @@ class Bench:
 
 
 def measure_indexes(options: Namespace) -> None:
-    with Binary(options.minidynamo).empty_cluster() as cluster:
+    with Binary(options.binary).empty_cluster() as cluster:
         cluster.start_nodes_and_router()
         bench, rounds = Bench(cluster, options.seconds), []
         for table, indexed in TABLES.items():

@@ -64,7 +64,7 @@ def setting(options: argparse.Namespace) -> Json:
         "date": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()),
         "machine": describe_machine(options.directory),
         "versions": {
-            "minidynamo": first_line(options.minidynamo, "--version"),
+            "minidynamo": first_line(options.binary, "--version"),
             "commit": first_line("git", "describe", "--always", "--dirty"),
             "etcd": first_line(options.etcd, "--version"),
             "emulator": first_line(options.dynoxide, "--version"),

@@ -13,7 +13,7 @@ from .protocol import KEYS_FILE, Endpoint
 
 @contextmanager
 def running(system: str, options: Namespace) -> Iterator[Cluster]:
-    with Binary(options.minidynamo, addresses=new_addresses()).empty_cluster() as cluster:
+    with Binary(options.binary, addresses=new_addresses()).empty_cluster() as cluster:
         address = free_address()
         host, port = address.split(":")
         match system:
@@ -24,7 +24,7 @@ def running(system: str, options: Namespace) -> Iterator[Cluster]:
             case "dev" | "single" | "grown":
                 cluster.start_dev(3 if system == "dev" else 1)
             case "local":
-                cluster.add_program([options.minidynamo, "local", "-inMemory", "-port", port], address).until_ready()
+                cluster.add_program([options.binary, "local", "-inMemory", "-port", port], address).until_ready()
             case "emulator":
                 cluster.add_program([options.dynoxide, "--host", host, "--port", port], address)
             case "nginx":

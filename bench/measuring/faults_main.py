@@ -39,16 +39,16 @@ def main() -> None:
     options = parser.parse_args()
     apply_server_options(options)
     if options.fault == "disk":
-        seconds = measure_disk(Binary(options.minidynamo))
+        seconds = measure_disk(Binary(options.binary))
         report(as_text(seconds))
         write_result(options.svg, draw(seconds))
     elif options.fault == "busy":
-        run = measure_busy(Binary(options.minidynamo), options)
+        run = measure_busy(Binary(options.binary), options)
         has_recovered = report_backlogs(run)
         write_result(options.svg, draw_backlogs(run))
         sys.exit(0 if has_recovered else 1)
     else:
-        measure_repair(Binary(options.minidynamo), options.megabytes)
+        measure_repair(Binary(options.binary), options.megabytes)
 
 
 if __name__ == "__main__":

@@ -26,12 +26,12 @@ from statistics import mean, median
 from typing import NamedTuple
 
 from .clients import OPERATIONS, Flood, flooding, light_client, percentile
+from .command_line import BINARY_HELP, BUILT, ROOT
 from .processes import DYNAMODB, DYNAMODB_OF_SERVERS, Binary, megabytes, report, spread
 from .vector_data import FILTERS, QUERIES, TEXTS, Data, fashion, nearest, tenfold, texts
 from .vector_plot import Curves, draw
 from .vector_systems import TABLE, Connect, Table, code_bytes, dynoxide, flat_index, one_node, postgres, search_body
 
-ROOT = Path(__file__).resolve().parents[2]
 CLIENTS, ROUNDS = 8, 3
 RECALL = 0.99
 EF_SEARCH = (10, 14, 20, 28, 40, 56, 80, 112, 160, 224, 320, 450, 640, 1000)
@@ -39,7 +39,7 @@ EF_SEARCH = (10, 14, 20, 28, 40, 56, 80, 112, 160, 224, 320, 450, 640, 1000)
 AIMS = {None: 1, "hundredth": 3}
 
 parser = argparse.ArgumentParser("bench/vectors", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
-parser.add_argument("--binary", default=str(ROOT / "target/dist/minidynamo"), help="(default: that of profile dist)")
+parser.add_argument("--binary", default=BUILT, metavar="FILE", help=BINARY_HELP)
 parser.add_argument("--dynoxide", default=str(ROOT / "target/dynoxide/node_modules/@dynoxide/linux-x64/dynoxide"))
 parser.add_argument(
     "--only", action="extend", type=lambda rows: rows.split(","), metavar="ROWS", help="with commas (default: all)"
