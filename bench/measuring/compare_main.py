@@ -13,6 +13,7 @@ from .compare_plot import draw
 from .compare_ratios import chosen, sides
 from .compare_report import Json, Runs, as_text, results
 from .compare_runs import run_scenario
+from .dynoxide import add_dynoxide_option, installed_dynoxide
 from .items import REPLICAS, SHARDS
 from .machine import describe_machine, first_line
 from .processes import progress, report
@@ -25,7 +26,7 @@ SIZES = {
     "keys": (between(int, 1000, 10**7), 100_000, 20_000, "the number of items"),
     "many_items": (between(int, 1000, 10**9), 10**7, 300_000, "the number of items for data beyond the caches"),
 }
-PROGRAMS = {"etcd": "etcd", "dynoxide": "dynoxide", "nginx": "nginx", "redis": "redis-server"}
+PROGRAMS = {"etcd": "etcd", "nginx": "nginx", "redis": "redis-server"}
 # Signing, the warm-up and the run must fit into the five minutes for which a signature is valid.
 MOST_SIGNED_SECONDS = 200
 
@@ -45,6 +46,7 @@ def parse(arguments: list[str]) -> argparse.Namespace:
     for name, (values, full, quick, meaning) in SIZES.items():
         add(f"--{name.replace('_', '-')}", type=values, metavar="N", help=f"{meaning} (default: {full}, quick {quick})")
     add_server_options(parser)
+    add_dynoxide_option(parser)
     for name, program in PROGRAMS.items():
         add(f"--{name}", default=program, metavar="FILE", help=f"the program `{program}`")
     options = parser.parse_args(arguments)
@@ -82,6 +84,7 @@ def main() -> None:
     if options.only == ["indexes"]:
         measure_indexes(options)
         return
+    options.dynoxide = options.dynoxide or installed_dynoxide()
     scenarios, document = chosen(options.quick, options.only), setting(options)
     if "security" in scenarios and options.seconds > MOST_SIGNED_SECONDS:
         sys.exit(f"signatures would expire: give at most --seconds {MOST_SIGNED_SECONDS}, or --only other ratios")

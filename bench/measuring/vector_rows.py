@@ -27,6 +27,7 @@ from typing import NamedTuple
 
 from .clients import OPERATIONS, Flood, flooding, light_client, percentile
 from .command_line import BINARY_HELP, BUILT, ROOT
+from .dynoxide import add_dynoxide_option, installed_dynoxide
 from .processes import DYNAMODB, DYNAMODB_OF_SERVERS, Binary, megabytes, report, spread
 from .vector_data import FILTERS, QUERIES, TEXTS, Data, fashion, nearest, tenfold, texts
 from .vector_plot import Curves, draw
@@ -40,7 +41,7 @@ AIMS = {None: 1, "hundredth": 3}
 
 parser = argparse.ArgumentParser("bench/vectors", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
 parser.add_argument("--binary", default=BUILT, metavar="FILE", help=BINARY_HELP)
-parser.add_argument("--dynoxide", default=str(ROOT / "target/dynoxide/node_modules/@dynoxide/linux-x64/dynoxide"))
+add_dynoxide_option(parser)
 parser.add_argument(
     "--only", action="extend", type=lambda rows: rows.split(","), metavar="ROWS", help="with commas (default: all)"
 )
@@ -257,6 +258,8 @@ def main() -> None:
         parser.error(f"--window must be at least 0.1, and --vectors at least {QUERIES}")
     if not shutil.which(ARGUMENTS.binary):
         parser.error(f"{ARGUMENTS.binary} is missing: run `cargo build --profile dist`, or give --binary")
+    if "dynoxide" in wanted:
+        ARGUMENTS.dynoxide = ARGUMENTS.dynoxide or installed_dynoxide()
     is_drawn = {"fashion", "texts"} <= wanted and ARGUMENTS.vectors >= TEXTS
     conditions = f"One client asks one node. Both share {len(os.sched_getaffinity(0))} cores. Up and right is better."
     for row, measure, data in steps:
