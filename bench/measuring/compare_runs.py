@@ -4,7 +4,8 @@ import random
 import sys
 import time
 from argparse import Namespace
-from contextlib import AbstractContextManager, ExitStack
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from typing import Any
 
 from .clients import Flood, Served, flooding, signed_flood
@@ -31,6 +32,8 @@ from .protocol import Connection
 from .usage import io_counters, observing, wait_for_rest
 
 TABLE = "items"
+# These scenarios have no peer, and take long to prepare. The first two only read.
+PREPARED_ONCE = ("queue", "counter", "growth")
 # Under its first transactions, ZooKeeper's compiler takes a fifth of the machine.
 ZOOKEEPER_WARMUP_SECONDS = 45
 # Puts of large items run so many times as long, so that they cause flushes and compactions.
@@ -134,8 +137,8 @@ class System:
         return figures
 
 
-def run_scenario(scenario: str, sides: list[Side], options: Namespace) -> Runs:
-    runs: Runs = {side: [] for side in sides}
+@contextmanager
+def prepared(scenario: str, sides: list[Side], options: Namespace) -> Iterator[dict[str, System]]:
     with ExitStack() as clusters:
         systems = {}
         for name in dict.fromkeys(name for _, name in sides):
@@ -145,7 +148,17 @@ def run_scenario(scenario: str, sides: list[Side], options: Namespace) -> Runs:
             progress("warming ZooKeeper up")
             with systems["servers"].load(Point(TRANSACT)):
                 time.sleep(ZOOKEEPER_WARMUP_SECONDS / (3 if options.quick else 1))
+        yield systems
+
+
+def run_scenario(scenario: str, sides: list[Side], options: Namespace) -> Runs:
+    """A round gets new servers with new tables, because a system may slow down with the writes of earlier rounds."""
+    runs: Runs = {side: [] for side in sides}
+    with ExitStack() as clusters:
         for number in range(1, options.rounds + 1):
+            if number == 1 or scenario not in PREPARED_ONCE:
+                clusters.close()
+                systems = clusters.enter_context(prepared(scenario, sides, options))
             for point, name in sides:
                 runs[point, name].append(systems[name].run(point, options.seconds))
                 progress(f"{number}/{options.rounds}  {progress_line(point, name, runs[point, name][-1])}")

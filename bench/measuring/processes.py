@@ -22,7 +22,7 @@ T = TypeVar("T")
 ZOOKEEPER_JARS = "/usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar"
 TIMEOUT_SECONDS = 120
 # Below the ports of outgoing connections, so that no client takes one before its server starts.
-PORTS = iter(random.sample(range(15_000, 32_000), 1000))
+PORTS = iter(random.sample(range(15_000, 32_000), 17_000))
 
 
 def free_address() -> str:

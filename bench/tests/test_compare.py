@@ -1,7 +1,10 @@
 """The options, ratios, results and picture of bench/compare."""
 
 import json
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
+from types import SimpleNamespace
 from xml.etree import ElementTree
 
 import pytest
@@ -11,6 +14,7 @@ from measuring.compare_main import parse
 from measuring.compare_plot import BOTTOM, PANEL_HEIGHT, draw, short
 from measuring.compare_ratios import GET, PUT, Point, chosen, ratio, scenarios, sides
 from measuring.compare_report import Json, as_text, figures_of, ratio_row, results, summary
+from measuring.compare_runs import run_scenario
 from measuring.svg import WIDTH, ticks
 from measuring.usage import Observed, Used
 
@@ -59,6 +63,21 @@ def test_a_quick_comparison_has_every_headline_and_no_name_repeats() -> None:
 def test_no_two_scenarios_share_a_run() -> None:
     runs = [side for ratios in scenarios(quick=False).values() for side in sides(ratios)]
     assert len(set(runs)) == len(runs)
+
+
+@pytest.mark.parametrize(("scenario", "steps"), [("everyday", "start run end " * 2), ("growth", "start run run end")])
+def test_each_round_beside_a_peer_has_new_servers(scenario: str, steps: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    seen = []
+
+    @contextmanager
+    def prepared(*_: object) -> Iterator[Json]:
+        seen.append("start")
+        yield {"servers": SimpleNamespace(run=lambda *_: seen.append("run") or figures())}
+        seen.append("end")
+
+    monkeypatch.setattr("measuring.compare_runs.prepared", prepared)
+    run_scenario(scenario, [(Point(PUT), "servers")], parse(["--rounds", "2"]))
+    assert seen == steps.split()
 
 
 def test_a_ratio_is_the_median_over_the_rounds() -> None:
