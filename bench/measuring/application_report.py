@@ -71,10 +71,10 @@ def as_markdown(rounds: Rounds) -> str:
     ])
 
 
-def draw(rounds: Rounds, conditions: str) -> str:
+def draw(rounds: Rounds, conditions: str, dynoxide: str) -> str:
     groups = {
         work: [{"system": it, "throughput": summary(run["throughput"] for run in rounds[it][work])} for it in SYSTEMS]
         for work in HEADLINES
     }
-    parts = legend(SYSTEMS) + bars(groups, "throughput", LEFT, RIGHT - LEFT, SYSTEMS)
+    parts = legend(SYSTEMS, dynoxide) + bars(groups, "throughput", LEFT, RIGHT - LEFT, SYSTEMS)
     return document("A table with two global indexes and a stream", conditions, BOTTOM + 32, parts)

@@ -94,6 +94,7 @@ def main() -> None:
     for scenario, ratios in scenarios.items():
         runs |= run_scenario(scenario, sides(ratios), options)
     document |= results([it for ratios in scenarios.values() for it in ratios], runs)
+    report("\n{minidynamo} beside {emulator}".format_map(document["versions"]))
     report("\n" + as_text(document))
     if options.json:
         write_result(options.json, json.dumps(document, indent=2) + "\n")

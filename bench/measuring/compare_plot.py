@@ -14,7 +14,7 @@ BOTTOM = TOP + PANEL_HEIGHT
 DARK, LIGHT = "#2f6fba", "#8fb4dc"
 LEGEND = {
     "servers": (DARK, "Mini-DynamoDB, 3 replicas on disk"),
-    "emulator": ("#b9bec6", "Dynoxide, 1 copy in memory"),
+    "emulator": ("#b9bec6", "{dynoxide}, 1 copy in memory"),
     "etcd": ("#e08a2c", "etcd, 3 replicas on disk"),
 }
 PANELS = {
@@ -32,9 +32,11 @@ def short(value: float) -> str:
     return f"{round(value, 1 if value < 10 else 0):g}"
 
 
-def legend(systems: Legend) -> list[str]:
+def legend(systems: Legend, dynoxide: str) -> list[str]:
+    """`dynoxide` is what that program prints for --version."""
     parts = []
-    for number, (colour, label) in enumerate(systems.values()):
+    for number, (colour, template) in enumerate(systems.values()):
+        label = template.format(dynoxide=dynoxide.capitalize())
         parts += [rectangle(16 + 260 * number, 64, 12, 12, colour), text(34 + 260 * number, 75, label)]
     return parts
 
@@ -68,9 +70,9 @@ def ratio_bars(rows: list[Json], top: float, many_items: int) -> list[str]:
 def draw(result: Json) -> str:
     conditions, measured = result["conditions"], {it["name"]: it["systems"] for it in result["points"]}
     shown = {work: [it for it in measured.get(str(Point(work)), []) if it["system"] in LEGEND] for work in MAIN_WORKS}
-    parts, height = [], 80
+    parts, height, dynoxide = [], 80, result["versions"]["emulator"]
     if groups := {WORKS[work]: rows for work, rows in shown.items() if rows}:
-        parts += legend(LEGEND)
+        parts += legend(LEGEND, dynoxide)
         for number, quantity in enumerate(PANELS):
             parts += bars(groups, quantity, LEFT + number * WIDTH / 2, PANEL_WIDTH, LEGEND)
         height = BOTTOM + 56
@@ -78,4 +80,5 @@ def draw(result: Json) -> str:
         parts += ratio_bars(headlines, height, conditions["many_items"])
         height += ROW * (len(headlines) + 1)
     runs = f"{conditions['rounds']} runs of {conditions['seconds']:g} s in turn, {result['machine']['cores']} cores"
-    return document("Mini-DynamoDB beside its peers", f"64 clients, 300 B, {runs}: median and spread", height, parts)
+    title = f"Mini-DynamoDB beside {dynoxide.capitalize()} and other peers"
+    return document(title, f"64 clients, 300 B, {runs}: median and spread", height, parts)

@@ -52,5 +52,6 @@ def test_ratios_divide_by_a_get_a_plain_put_and_the_peer() -> None:
     same = " 60 (60 to 60) |" * 3
     assert f"| Query of 20 |{same} 4.0 (4.0 to 4.0) | 1.0 (1.0 to 1.0) |" in as_markdown(rounds)
     assert f"| PutItem |{same} 2.0 (2.0 to 2.0) | 0.50 (0.50 to 0.50) |" in as_markdown(rounds)
-    assert set(HEADLINES) < set(ElementTree.fromstring(draw(rounds, "")).itertext())
+    picture = ElementTree.fromstring(draw(rounds, "", "dynoxide 9.8.7"))
+    assert {*HEADLINES, "Dynoxide 9.8.7, 1 copy in memory"} < set(picture.itertext())
     assert [rounded(it) for it in (0, 0.034, 9.97, 16_540)] == ["0.00", "0.03", "10", "17,000"]

@@ -124,6 +124,11 @@ def test_the_picture_holds_everything_and_only_the_headlines() -> None:
     assert all((it["name"] in picture.itertext()) == it["headline"] for it in published()["ratios"])
 
 
+def test_the_picture_names_the_measured_dynoxide_even_without_bars() -> None:
+    result = published() | {"versions": {"emulator": "dynoxide 9.8.7"}}
+    assert "Dynoxide 9.8.7, 1 copy" in draw(result) and "Dynoxide 9.8.7" in draw(result | {"points": []})
+
+
 def test_bars_are_as_high_as_what_they_show_and_only_for_what_was_measured() -> None:
     picture = draw(published() | results([], {(Point(GET), "servers"): [figures()]}))
     height = PANEL_HEIGHT * 450 / 600
