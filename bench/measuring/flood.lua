@@ -194,6 +194,7 @@ local KINDS = {
   ["table queries"] = { "Query", any_query },
   ["index queries"] = { "Query", function() return query_of("a", any_partition("a%07d"), ',"IndexName":"by-a"') end },
   ["signed GetItem"] = { "GetItem", nil, 1 },
+  ["signed GetRecords"] = { "GetRecords" },
   ["signed PutItem"] = { "PutItem" },
   ["scans"] = { "Scan", function() return on_table('"TotalSegments":16,"Segment":' .. math.random(0, 15)) end },
   ["puts"] = { "PutItem", function() return on_table('"Item":' .. new_item()) end },
