@@ -167,19 +167,25 @@ impl Cluster {
         .await;
     }
 
-    /// Waits until every running replica has applied what any replica of its shard has applied now.
+    /// Waits until every running replica has applied all writes that were acknowledged by now.
     /// From then on, it does not matter which one answers an eventual read.
     pub async fn until_applied(&self) {
-        let applied = async || {
+        let replicas = async || {
             let nodes = self.describe_nodes(None).await.into_iter();
             let replicas = nodes.flat_map(|node| node.replicas);
-            replicas.map(|it| ((it.table, it.shard), it.applied_index))
+            replicas.map(|it| ((it.table, it.shard), it))
         };
-        let goals: Vec<_> = applied().await.collect();
+        // A leader answers a write before it reports the entry as applied, but its log has it.
+        let goal = |replica: internal::ReplicaStatus| match replica.state() {
+            v1::ReplicaState::Leader => replica.last_index,
+            _ => replica.applied_index,
+        };
+        let goals = replicas().await.map(|(shard, it)| (shard, goal(it)));
+        let goals: Vec<_> = goals.collect();
         eventually("the replicas have caught up", async || {
-            applied().await.all(|(shard, index)| {
+            replicas().await.all(|(shard, replica)| {
                 let mut goals = goals.iter();
-                goals.all(|&(of, goal)| of != shard || index >= goal)
+                goals.all(|&(of, goal)| of != shard || replica.applied_index >= goal)
             })
         })
         .await;
