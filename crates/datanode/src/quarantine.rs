@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use api::internal::QuarantinedReplica;
-use model::{ShardId, TableId};
+use model::{CollectTree as _, ShardId, TableId};
 use parking_lot::RwLock;
 use storage::keys::Derived;
 use storage::meta::{ReplicaRecord, SettingsRecord, ShardMeta};
@@ -53,7 +53,9 @@ impl Quarantine {
         let wanted = replicas
             .iter()
             .filter(|(shard, _)| table.is_none_or(|table| shard.table == table));
-        wanted.map(|(&shard, out)| (shard, out.clone())).collect()
+        wanted
+            .map(|(&shard, out)| (shard, out.clone()))
+            .collect_tree()
     }
 }
 

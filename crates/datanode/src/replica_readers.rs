@@ -12,7 +12,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use api::{Error, Reason};
 use model::{
-    Consistency, IndexSource, Key, NodeId, Read, Refusal, Response, ShardId, Undecided, limits,
+    CollectTree as _, Consistency, IndexSource, Key, NodeId, Read, Refusal, Response, ShardId,
+    Undecided, limits,
 };
 use parking_lot::{Mutex, RwLock};
 use raft::Index;
@@ -204,7 +205,7 @@ impl ReplicaReaders {
     pub(crate) fn all(&self) -> BTreeSet<ShardId> {
         let replicas = self.shared.replicas.read();
         let readable = replicas.iter().filter(|(_, it)| it.reader().is_some());
-        readable.map(|(shard, _)| *shard).collect()
+        readable.map(|(shard, _)| *shard).collect_tree()
     }
 
     /// The replicas that know that their data is old.

@@ -23,7 +23,7 @@ use api::internal::{
 };
 use environment::{Arrived, Clock, Demand, Network, Offload, Scheduler};
 use futures::{Stream, StreamExt};
-use model::{NodeId, TableId};
+use model::{CollectTree as _, NodeId, TableId};
 use rpc::local::{Answers, LocalNode, Operations};
 use storage::state::StateStore;
 use tokio::sync::watch;
@@ -195,7 +195,7 @@ impl DataNode for Service {
     ) -> Result<Response<Self::WatchChangesStream>, Status> {
         let WatchChangesRequest { node, tables } = request.into_inner();
         self.check_receiver(node)?;
-        let tables = tables.into_iter().map(TableId).collect();
+        let tables = tables.into_iter().map(TableId).collect_tree();
         let hints = changes::hints(self.readers.clone(), tables).take_until(self.stopped());
         Ok(Response::new(hints.map(Ok).boxed()))
     }

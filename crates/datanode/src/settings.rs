@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api::internal::KeptSettings;
-use model::{Table, TableId, TableSettings, codec};
+use model::{CollectTree as _, Table, TableId, TableSettings, codec};
 use parking_lot::Mutex;
 use storage::meta::SettingsRecord;
 
@@ -30,7 +30,7 @@ impl Settings {
         let outdated = records.iter().filter_map(|(id, record)| {
             (listed.get(id)?.settings_version < record.version).then_some(*id)
         });
-        let outdated = outdated.collect();
+        let outdated = outdated.collect_tree();
         *self.0.lock() = Reported { records, outdated };
     }
 

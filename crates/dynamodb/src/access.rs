@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::num::NonZeroU32;
 
+use model::CollectTree as _;
 use policy::{Policies, Scope};
 use serde::Deserialize;
 use subtle::ConstantTimeEq as _;
@@ -245,7 +246,7 @@ impl AccessKeys {
     /// The paths of policies, of issuers' keys and of an included file, as the file spells them.
     pub fn named_files(&self) -> BTreeSet<&str> {
         let paths = self.texts.keys().map(|it| it.0.as_str());
-        paths.filter(|it| *it != OWN_PATH).collect()
+        paths.filter(|it| *it != OWN_PATH).collect_tree()
     }
 
     /// The role with this name.

@@ -13,7 +13,8 @@
 //! * all [limits]
 //!
 //! This crate does no I/O, reads no clock and draws no random numbers. A type belongs here only if
-//! it is part of the domain, not merely because two crates need it.
+//! it is part of the domain, not merely because two crates need it. [`CollectTree`] is the
+//! exception: the largest crates have no better one in common.
 
 #![warn(missing_docs)]
 
@@ -21,6 +22,7 @@ pub mod address;
 pub mod archive;
 pub mod change;
 pub mod codec;
+mod collect;
 pub mod features;
 pub mod ids;
 pub mod index;
@@ -48,6 +50,7 @@ pub use change::{
     Backfill, Cause, Change, ChangePage, Cursor, Feed, IndexFault, IndexWrite, Progress,
     StreamRange,
 };
+pub use collect::CollectTree;
 pub use features::{Consumer, Features, GlobalIndex, Schema, Sections, Stream};
 pub use ids::{ClusterId, NodeId, RouterId, ShardId, TableId, TransactionId};
 pub use index::{Index, Projected};

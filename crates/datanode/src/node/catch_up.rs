@@ -18,7 +18,7 @@ use std::iter::successors;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use model::{Fate, NodeId, ShardId};
+use model::{CollectTree as _, Fate, NodeId, ShardId};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -65,7 +65,7 @@ fn progress(
     let lines = replicas
         .iter()
         .flat_map(|it| successors(Some(it.shard), |it| it.parent()));
-    let built: BTreeSet<_> = lines.collect();
+    let built: BTreeSet<_> = lines.collect_tree();
     let mut found = BTreeMap::new();
     for replica in replicas
         .iter()
@@ -111,7 +111,12 @@ struct Awaited(Option<BTreeMap<ShardId, Option<Instant>>>);
 impl Awaited {
     /// Returns for how many replicas the node must still wait.
     fn look(&mut self, replicas: &BTreeMap<ShardId, Progress>, now: Instant) -> usize {
-        let all = || replicas.keys().map(|&shard| (shard, Some(now))).collect();
+        let all = || {
+            replicas
+                .keys()
+                .map(|&shard| (shard, Some(now)))
+                .collect_tree()
+        };
         let awaited = self.0.get_or_insert_with(all);
         for &shard in replicas.keys() {
             let mut ancestors = successors(shard.parent(), |it| it.parent());

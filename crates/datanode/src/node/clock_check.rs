@@ -16,8 +16,8 @@ use std::time::Duration;
 
 use api::internal::DescribeRequest;
 use environment::{Clock, Now, join_all};
-use model::NodeId;
 use model::limits::MAX_CLOCK_AHEAD_MILLIS;
+use model::{CollectTree as _, NodeId};
 use rpc::ConnectionPool;
 use tokio::sync::watch;
 
@@ -77,7 +77,10 @@ impl ClockCheck {
     fn nodes(&self) -> BTreeSet<NodeId> {
         let tables = self.tables.borrow().clone();
         let shards = tables.values().flat_map(|table| &table.shards);
-        shards.flat_map(|shard| &shard.nodes).copied().collect()
+        shards
+            .flat_map(|shard| &shard.nodes)
+            .copied()
+            .collect_tree()
     }
 
     /// See [`offset`]. `None` if the node does not tell its time.

@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::CollectTree as _;
 use rpc::{ConnectionPool, DISTANT};
 
 use crate::runtime::Workers;
@@ -20,7 +21,7 @@ pub(super) async fn run(pool: Arc<ConnectionPool>, workers: Workers) -> Infallib
             let round_trip = pool.round_trip(node).filter(|it| *it >= DISTANT)?;
             Some((node, round_trip.as_millis() as u64))
         };
-        let distant: BTreeMap<_, _> = members.borrow().iter().filter_map(millis).collect();
+        let distant: BTreeMap<_, _> = members.borrow().iter().filter_map(millis).collect_tree();
         if distant != told {
             workers.send_all(|| Input::Distances(distant.clone()));
             told = distant;

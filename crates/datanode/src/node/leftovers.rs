@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::ShardId;
+use model::{CollectTree as _, ShardId};
 use storage::keys::{self, Key};
 use storage::meta::{ReplicaRecord, ReplicaState};
 use storage::snapshot::{
@@ -32,7 +32,7 @@ pub(super) fn find(
     let has_hole = |shard: &ShardId| soundness.hole_in(&keys::shard(*shard)).is_some();
     // A hole may hide all keys of a shard.
     let known = || replicas.keys().flat_map(|&it| it.children().chain([it]));
-    let mut shards: BTreeSet<_> = known().filter(has_hole).collect();
+    let mut shards: BTreeSet<_> = known().filter(has_hole).collect_tree();
     // A shard that can't be read must not keep the others from starting.
     shards.extend(stored_shards(&*view).unwrap_or_else(|_| known().collect()));
     let mut found = Leftovers::default();

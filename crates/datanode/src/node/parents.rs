@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use api::internal::DescribeRequest;
 use model::split::{ancestors, is_within};
-use model::{NodeId, ShardId, Table, TableId};
+use model::{CollectTree as _, NodeId, ShardId, Table, TableId};
 use tokio::sync::watch;
 
 use super::replicas::SharedReplicas;
@@ -73,7 +73,7 @@ async fn is_needed<F: Future<Output = BTreeSet<u32>>>(
         .filter(|row| is_within(row.number, parent))
     {
         let between = ancestors(row.number).take_while(|&it| it != parent);
-        let beyond: BTreeSet<u32> = between.chain([row.number]).collect();
+        let beyond: BTreeSet<u32> = between.chain([row.number]).collect_tree();
         for &node in &row.nodes {
             let held = match answers.entry((node, table.id)) {
                 Entry::Occupied(known) => known.into_mut(),
@@ -95,7 +95,7 @@ async fn ask(links: &Links, node: NodeId, table: TableId) -> BTreeSet<u32> {
     let describe = async |mut client: rpc::Client| client.describe(request).await;
     let answer = links.pool.call(node, ASK_TIMEOUT, describe).await.ok();
     let answer = answer.filter(|it| it.node == node.0).unwrap_or_default();
-    answer.replicas.iter().map(|it| it.shard).collect()
+    answer.replicas.iter().map(|it| it.shard).collect_tree()
 }
 
 #[cfg(test)]

@@ -35,7 +35,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::split::{is_within, parent};
-use model::{Fate, NodeId, Shard, ShardId, TableId, TableState};
+use model::{CollectTree as _, Fate, NodeId, Shard, ShardId, TableId, TableState};
 
 use crate::scope::Scope;
 use crate::upkeep::TableMap;
@@ -58,7 +58,7 @@ impl Wanted {
         };
         let listed = |id: &TableId| Some((*id, self.tables.get(id)?.clone()));
         Self {
-            tables: ids.iter().filter_map(listed).collect(),
+            tables: ids.iter().filter_map(listed).collect_tree(),
             unreadable: &self.unreadable & ids,
             tombstones: &self.tombstones & ids,
         }

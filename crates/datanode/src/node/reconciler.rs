@@ -21,7 +21,7 @@ use coordination::registry;
 use coordination::tree::Node;
 use coordination::{Change, Connect, Coordination, SharedCoordination, Watch};
 use environment::Network;
-use model::{Level, NodeId, TableId};
+use model::{CollectTree as _, Level, NodeId, TableId};
 use parking_lot::Mutex;
 use storage::Fault;
 use tokio::sync::{mpsc, watch};
@@ -427,7 +427,7 @@ impl Reconciler {
             Ok(Node::Table(table)) => Some(table),
             _ => None,
         });
-        let changed: BTreeSet<_> = changed.collect();
+        let changed: BTreeSet<_> = changed.collect_tree();
         for &table in &changed {
             match registry::read_table(store, table).await {
                 Ok(Some(record)) => {
@@ -458,7 +458,7 @@ impl Reconciler {
             .entries
             .into_iter()
             .map(|(id, table)| (id, table.value.into()));
-        self.known.wanted.tables = tables.collect();
+        self.known.wanted.tables = tables.collect_tree();
         let unreadable =
             listing
                 .unreadable
@@ -467,7 +467,7 @@ impl Reconciler {
                     Ok(Node::Table(table)) => Some(table),
                     _ => None,
                 });
-        self.known.wanted.unreadable = unreadable.collect();
+        self.known.wanted.unreadable = unreadable.collect_tree();
         Ok(())
     }
 
@@ -478,7 +478,7 @@ impl Reconciler {
         let ours = found
             .iter()
             .filter(|(_, nodes)| nodes.contains(&self.member.id));
-        self.known.wanted.tombstones = ours.map(|(table, _)| *table).collect();
+        self.known.wanted.tombstones = ours.map(|(table, _)| *table).collect_tree();
         // The watch may report the removal of these tables only after the tombstones are confirmed.
         for table in &self.known.wanted.tombstones {
             self.known.wanted.tables.remove(table);

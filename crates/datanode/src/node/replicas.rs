@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use environment::{Clock, Offload};
-use model::{NodeId, ShardId, Table, TableId};
+use model::{CollectTree as _, NodeId, ShardId, Table, TableId};
 use raft::{HardState, Index, Replica, ReplicaId, Restored, Term};
 use storage::keys::{self, Key};
 use storage::log::{LogReader, Record};
@@ -128,7 +128,7 @@ impl Replicas {
             Some((shard, held))
         });
         let replicas = Self {
-            held: held.collect(),
+            held: held.collect_tree(),
             destroyed,
             settings: None,
             claimed: [None; 2],
@@ -148,7 +148,7 @@ impl Replicas {
             } = held.record;
             (shard, (ReplicaId(replica), version))
         });
-        self.hands.expected.set(expected.collect());
+        self.hands.expected.set(expected.collect_tree());
     }
 
     /// Compares the replicas of these tables with what is wanted.
@@ -174,7 +174,7 @@ impl Replicas {
             .flat_map(|&id| self.destroyed.range(shards_of(id)));
         let mut standings: BTreeMap<_, _> = destroyed
             .map(|&shard| (shard, Standing::Destroyed))
-            .collect();
+            .collect_tree();
         standings.extend(
             scope
                 .select(&self.held)
@@ -185,13 +185,13 @@ impl Replicas {
 
     /// The tables of which this node holds anything.
     pub(super) fn tables(&self) -> BTreeSet<TableId> {
-        self.held.keys().map(|shard| shard.table).collect()
+        self.held.keys().map(|shard| shard.table).collect_tree()
     }
 
     /// The shards of a table of which this node holds anything.
     pub(super) fn of_table(&self, table: TableId) -> BTreeSet<ShardId> {
         let held = self.held.range(shards_of(table));
-        held.map(|(&shard, _)| shard).collect()
+        held.map(|(&shard, _)| shard).collect_tree()
     }
 
     /// Carries out a plan. After an error, the next plan contains the remaining actions.
@@ -262,7 +262,7 @@ impl Replicas {
             };
             (shard, kept_out)
         });
-        kept_out.collect()
+        kept_out.collect_tree()
     }
 
     fn start(&mut self, shard: ShardId) {
@@ -315,7 +315,7 @@ impl Replicas {
             let record = self.record(shard, tables.get(&shard.table)?)?;
             Some((shard, record))
         });
-        let mut records: BTreeMap<ShardId, ReplicaRecord> = named.collect();
+        let mut records: BTreeMap<ShardId, ReplicaRecord> = named.collect_tree();
         if records.is_empty() {
             return Ok(());
         }
@@ -576,7 +576,7 @@ impl Replicas {
     pub(super) async fn destroy_removed(&mut self, tables: &TableMap) -> Result<(), String> {
         let statuses = self.hands.workers.summarize(None).await;
         let told = statuses.into_iter().filter(|status| status.removed);
-        let mut removed: BTreeSet<ShardId> = told.map(|status| status.shard).collect();
+        let mut removed: BTreeSet<ShardId> = told.map(|status| status.shard).collect_tree();
         removed.extend(self.held.iter().filter_map(|(&shard, held)| {
             let placed = tables.get(&shard.table)?.shard(shard.number)?;
             let is_later = placed.version > held.record.version;
@@ -618,7 +618,7 @@ impl Replicas {
                 record.state = ReplicaState::Destroying;
                 Some((shard, record))
             });
-        let mut records: BTreeMap<ShardId, ReplicaRecord> = held.collect();
+        let mut records: BTreeMap<ShardId, ReplicaRecord> = held.collect_tree();
         if records.is_empty() {
             return Ok(());
         }

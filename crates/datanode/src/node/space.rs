@@ -27,7 +27,7 @@ use std::time::Duration;
 use api::internal;
 use api::symptoms::{DISK_FULL, DISK_NEARLY_FULL};
 use environment::Offload;
-use model::ShardId;
+use model::{CollectTree as _, ShardId};
 use storage::disk::{Disk, Space};
 use storage::log::LogReader;
 use storage::state::StateStore;
@@ -238,7 +238,7 @@ impl Watcher {
         let mut behind = self.readers.behind();
         behind.retain(|shard| !quarantined.contains_key(shard));
         let checks = |shard| (shard, before.get(&shard).map_or(1, |checks| checks + 1));
-        let behind: BTreeMap<_, _> = behind.into_iter().map(checks).collect();
+        let behind: BTreeMap<_, _> = behind.into_iter().map(checks).collect_tree();
         let lasting = behind.values().filter(|checks| **checks >= BEHIND_CHECKS);
         let trouble = match lasting.count() {
             0 => String::new(),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use api::{Error, Reason};
-use model::{Command, Consistency, Cut, Operation, Read, ShardId};
+use model::{CollectTree as _, Command, Consistency, Cut, Operation, Read, ShardId};
 use raft::Index;
 use shard::{ReadHandle, Retired};
 
@@ -20,7 +20,7 @@ impl ReplicaReaders {
     pub(crate) fn all_retired(&self) -> BTreeMap<ShardId, Cut> {
         let shards = self.shared.maybe_retired.lock().clone().into_iter();
         let retired = shards.filter_map(|shard| Some((shard, self.retired(shard)?.cut)));
-        retired.collect()
+        retired.collect_tree()
     }
 
     /// Whether a shard's children run on this node, or are listed.

@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use coordination::Coordination;
-use model::{Progress, ShardId, TableId};
+use model::{CollectTree as _, Progress, ShardId, TableId};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
@@ -231,7 +231,7 @@ impl Board {
             .lock()
             .iter()
             .map(|shard| shard.table)
-            .collect()
+            .collect_tree()
     }
 }
 

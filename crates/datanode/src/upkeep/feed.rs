@@ -17,8 +17,8 @@ use std::time::Duration;
 use environment::{Priority, join_all};
 use items::{EncodedItem, Projection};
 use model::{
-    Backfill, Cause, Change, Cursor, Feed, Index, IndexWrite, NodeId, Response, Shard, ShardId,
-    TableId, TableState, Upkeep, split,
+    Backfill, Cause, Change, CollectTree as _, Cursor, Feed, Index, IndexWrite, NodeId, Response,
+    Shard, ShardId, TableId, TableState, Upkeep, split,
 };
 use parking_lot::Mutex;
 use rpc::hooks::TestHooks;
@@ -440,7 +440,7 @@ impl<'a> Feeder<'a> {
         // and of the children that these may have had.
         let earlier = tables.get(&own.table)?.shard(own.number)?.given_up.iter();
         let earlier = earlier.flat_map(|&it| split::children(it).into_iter().flatten().chain([it]));
-        let mut sources: BTreeMap<_, _> = earlier.map(|it| (split::source(it), 0)).collect();
+        let mut sources: BTreeMap<_, _> = earlier.map(|it| (split::source(it), 0)).collect_tree();
         let (own, mut sum) = (split::source(own.number), 0_u128);
         sources.insert(own, items.position);
         for (source, last) in sources {

@@ -23,7 +23,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use model::NodeId;
+use model::{CollectTree as _, NodeId};
 use raft::{Fitness, FollowerProgress, FollowerState, Index, Member, Replica, ReplicaId, Role};
 
 use crate::tuning::Tuning;
@@ -50,7 +50,7 @@ impl Allowances {
                 ticks.min(u64::from(tuning.election_ticks / 2)) as usize,
             )
         };
-        Self(round_trip_millis.iter().map(ticks).collect())
+        Self(round_trip_millis.iter().map(ticks).collect_tree())
     }
 }
 

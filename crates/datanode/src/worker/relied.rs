@@ -1,6 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{NodeId, ShardId};
+use model::{CollectTree as _, NodeId, ShardId};
 
 use crate::tuning::Tuning;
 
@@ -65,7 +65,8 @@ impl Relied {
         let lost = self
             .nodes
             .extract_if(.., |_, neighbour| now - neighbour.heard_at >= ticks);
-        lost.flat_map(|(_, neighbour)| neighbour.groups).collect()
+        lost.flat_map(|(_, neighbour)| neighbour.groups)
+            .collect_tree()
     }
 
     /// The number of ticks since a node was last heard.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use model::CollectTree as _;
 use serde::{Deserialize, Deserializer, de};
 use toml::Value;
 use toml::value::{Datetime, Offset};
@@ -123,7 +124,7 @@ pub(super) fn tags<'de, D: Deserializer<'de>>(
         |text: &str, limit| text.chars().count() <= limit && !text.contains(char::is_control);
     let is_valid = |tags: &BTreeMap<String, String>| {
         // Policies ignore the case of a tag's name.
-        let names: BTreeSet<_> = tags.keys().map(|name| name.to_lowercase()).collect();
+        let names: BTreeSet<_> = tags.keys().map(|name| name.to_lowercase()).collect_tree();
         names.len() == tags.len()
             && tags.len() <= MAX_TAGS
             && tags.iter().all(|(name, value)| {

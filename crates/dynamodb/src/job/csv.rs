@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::CollectTree as _;
+
 use super::{OPTIONS, PARAMETERS, checked};
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
@@ -72,7 +74,7 @@ impl Csv {
 fn header(list: &Member<'_>) -> Result<Vec<String>, Error> {
     let names = list.elements()?.map(|it| it.text().map(str::to_owned));
     let names = names.collect::<Result<Vec<_>, _>>()?;
-    let distinct: BTreeSet<_> = names.iter().filter(|it| !it.is_empty()).collect();
+    let distinct: BTreeSet<_> = names.iter().filter(|it| !it.is_empty()).collect_tree();
     if distinct.len() != names.len() || !(1..=255).contains(&names.len()) {
         return Err(Error::invalid_value(
             "HeaderList must have 1 to 255 different names, and no empty one",

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use model::{LinkId, Progress, Stream, Table, TableName, split};
+use model::{CollectTree as _, LinkId, Progress, Stream, Table, TableName, split};
 use serde_json::{Value, json};
 
 use super::{
@@ -88,7 +88,11 @@ pub(super) fn stream_shards(table: &Table) -> BTreeSet<u32> {
             .take_while(move |&it| it >= source)
             .chain([number])
     };
-    table.shards.iter().flat_map(|it| line(it.number)).collect()
+    table
+        .shards
+        .iter()
+        .flat_map(|it| line(it.number))
+        .collect_tree()
 }
 
 /// The shard that a consumer must finish before this one.

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use model::CollectTree as _;
 use percent_encoding::percent_decode;
 
 use super::web_token::WebIdentity;
@@ -230,7 +231,7 @@ pub(super) fn checked_tags(tags: Vec<(String, String)>) -> Result<BTreeMap<Strin
             return Err(invalid("Two tags have the same key, ignoring case"));
         }
     }
-    Ok(tags.into_iter().collect())
+    Ok(tags.into_iter().collect_tree())
 }
 
 fn pairs(body: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {

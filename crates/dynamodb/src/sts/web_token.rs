@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
+use model::CollectTree as _;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -231,7 +232,7 @@ impl WebIdentity {
         ];
         let all = all.into_iter().filter(|(_, values)| !values.is_empty());
         all.map(|(name, values)| (format!("{}:{name}", self.provider()), values))
-            .collect()
+            .collect_tree()
     }
 
     /// Whether the file has its issuer and its audience.

@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Table, TableSettings};
+use model::{CollectTree as _, Table, TableSettings};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -170,7 +170,7 @@ pub(super) fn change_replicas(
     merge(&mut after, &json!({ DESCRIPTION: before[DESCRIPTION] }));
     settings.description = after.to_string();
     let kept = replica_regions(&after).into_iter().map(String::as_str);
-    regions.keep(own, &kept.chain(replicas::witness(&after)).collect())?;
+    regions.keep(own, &kept.chain(replicas::witness(&after)).collect_tree())?;
     regions.store(settings);
     Ok(())
 }

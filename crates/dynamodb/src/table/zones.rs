@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{NodeId, Shard, Table};
+use model::{CollectTree as _, NodeId, Shard, Table};
 
 use super::replicas::{self, ReplicaChanges, UPDATES};
 use super::{global, stored, unsupported};
@@ -87,7 +87,7 @@ impl Zones<'_> {
     }
 
     fn names(&self) -> BTreeSet<&str> {
-        self.members.values().flatten().copied().collect()
+        self.members.values().flatten().copied().collect_tree()
     }
 
     fn refusal(&self, reason: &str) -> Error {

@@ -38,7 +38,7 @@ pub(crate) use self::cluster::{Cluster, after_move, too_many_away};
 
 use std::collections::BTreeMap;
 
-use model::NodeId;
+use model::{CollectTree as _, NodeId};
 use rand::Rng;
 use rand::seq::SliceRandom as _;
 
@@ -100,8 +100,8 @@ pub fn place_with_down(
     let zones: BTreeMap<NodeId, Option<&str>> = candidates
         .into_iter()
         .map(|candidate| (candidate.node, candidate.zone.as_deref()))
-        .collect();
-    let mut counts: BTreeMap<NodeId, u32> = zones.keys().map(|&node| (node, 0)).collect();
+        .collect_tree();
+    let mut counts: BTreeMap<NodeId, u32> = zones.keys().map(|&node| (node, 0)).collect_tree();
     let mut led_shards = counts.clone();
     let is_home = |it: &&Candidate| home.is_some() && it.zone.as_deref() == home;
     let mut at_home: Vec<NodeId> = live.iter().filter(is_home).map(|it| it.node).collect();
@@ -157,7 +157,7 @@ fn choose(
             // compared.
             (node, ((total << 32) / nodes.max(1), random.next_u64()))
         })
-        .collect();
+        .collect_tree();
     let mut chosen: Vec<NodeId> = first.to_vec();
     while chosen.len() < replicas {
         let left = counts.iter().filter(|(node, _)| !chosen.contains(node));

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use model::NodeId;
+use model::{CollectTree as _, NodeId};
 use tokio::time::{Instant, sleep};
 
 use crate::core::database::Database;
@@ -28,7 +28,7 @@ pub(crate) async fn run(database: Arc<Database>) {
         let is_lost = |patience| {
             let members = snapshot.members.keys().copied();
             let missing = members.filter(|it| database.data_nodes.pool.is_suspect(*it, patience));
-            lacks_most_shards(&snapshot, &missing.collect())
+            lacks_most_shards(&snapshot, &missing.collect_tree())
         };
         // A silent connection takes seconds to fail, so the time counts from the last answer.
         if !is_lost(database.options.timing.connections.patience) {

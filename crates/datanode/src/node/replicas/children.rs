@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Cut, Fate, ShardId};
+use model::{CollectTree as _, Cut, Fate, ShardId};
 use raft::Term;
 use storage::meta::{ReplicaRecord, ReplicaState, ShardMeta};
 
@@ -108,7 +108,7 @@ impl Replicas {
         let records = new
             .iter()
             .map(|(&shard, it)| (shard, it.record.clone()))
-            .collect();
+            .collect_tree();
         self.begin(&records).await?;
         self.host(new).await?;
         tracing::info!(shard = %parent, "a shard was split, and its children run");
@@ -123,7 +123,7 @@ impl Replicas {
                 .get(&it.table)
                 .is_some_and(|table| table.fate(it.number) == Fate::Split)
         };
-        self.held.keys().copied().filter(is_split).collect()
+        self.held.keys().copied().filter(is_split).collect_tree()
     }
 
     /// Destroys those that still are such parents.

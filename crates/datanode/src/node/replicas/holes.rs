@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use api::v1::DamagedReplica;
-use model::ShardId;
+use model::{CollectTree as _, ShardId};
 use storage::keys::{self, KeyRange};
 use storage::snapshot::clean_generations;
 use storage::state::{Finding, Soundness, StoreError};
@@ -21,7 +21,7 @@ impl Replicas {
     pub(in crate::node) fn creation_times(&self) -> BTreeMap<ShardId, u64> {
         let held = self.held.iter();
         held.map(|(shard, it)| (*shard, it.record.created_millis))
-            .collect()
+            .collect_tree()
     }
 
     /// The replicas that a finding's holes overlap, whether they run or not.

@@ -12,7 +12,7 @@
 use std::sync::Arc;
 
 use environment::Clock;
-use model::{ShardId, Table};
+use model::{CollectTree as _, ShardId, Table};
 use raft::{Membership, Term};
 use shard::{Broken, StateMachine};
 use storage::Fault;
@@ -95,7 +95,7 @@ impl Replicas {
                 .await?;
                 if table.replicas == 1 {
                     // No other node will get a copy.
-                    self.destroy(&sources.into_iter().collect()).await?;
+                    self.destroy(&sources.into_iter().collect_tree()).await?;
                 }
                 Ok(())
             }

@@ -15,6 +15,7 @@ use ::dynamodb::sts::Opened;
 use ::dynamodb::{Error, Exception};
 use arc_swap::ArcSwap;
 use coordination::records::KeysUsedRecord;
+use model::CollectTree as _;
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use tokio::sync::Notify;
@@ -335,7 +336,7 @@ impl Keyring {
     }
 
     pub(super) fn ids(&self) -> BTreeSet<String> {
-        self.keys.load().grants.keys().cloned().collect()
+        self.keys.load().grants.keys().cloned().collect_tree()
     }
 
     /// When keys were last used in this process. Uses since the previous call get the time `now`.

@@ -14,6 +14,7 @@ use api::{Error, Reason};
 use bytes::Bytes;
 use coordination::tree::Node;
 use coordination::{Coordination, CreateMode, registry};
+use model::CollectTree as _;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::keyring::Keyring;
@@ -38,7 +39,7 @@ pub(crate) async fn load(keyring: &Keyring, store: &dyn Coordination) -> Stored<
         .await?
         .unwrap_or_default();
     keyring.revoke(stored.iter().cloned());
-    Ok(stored.into_iter().collect())
+    Ok(stored.into_iter().collect_tree())
 }
 
 async fn add(store: &dyn Coordination, fingerprint: &str) -> Stored<()> {

@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use environment::{Slice, give_way};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use model::{Command, HashRange, IndexWrite, KeyHash, Response, Table, TableId, Upkeep};
+use model::{
+    CollectTree as _, Command, HashRange, IndexWrite, KeyHash, Response, Table, TableId, Upkeep,
+};
 
 use super::Error;
 use super::backoff::Backoff;
@@ -61,7 +63,7 @@ impl<'a> Loader<'a> {
     pub(crate) fn divide(&self, most: usize) -> Result<Vec<(u64, Self)>, Error> {
         let entry = shards::current(self.admin, self.table)?;
         let shards = &entry.value.shards;
-        let nodes: BTreeSet<_> = shards.iter().flat_map(|it| &it.nodes).collect();
+        let nodes: BTreeSet<&_> = shards.iter().flat_map(|it| &it.nodes).collect_tree();
         let count = most.min(nodes.len() + 1).clamp(1, MOST_PARTS);
         let runs = shards.chunks(shards.len().div_ceil(count).max(1));
         let parts = runs.filter_map(|run| {
@@ -77,7 +79,7 @@ impl<'a> Loader<'a> {
     fn no_writes(&self, table: &Table) -> BTreeMap<u32, VecDeque<IndexWrite>> {
         let shards = table.shards.iter();
         let own = shards.filter(|it| self.hashes.contains(KeyHash(it.range.first)));
-        own.map(|it| (it.number, VecDeque::new())).collect()
+        own.map(|it| (it.number, VecDeque::new())).collect_tree()
     }
 
     /// Asks all shards for their cursors of a source.

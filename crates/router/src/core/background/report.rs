@@ -12,7 +12,7 @@ use coordination::records::{BackupsRecord, Record as _, decode_at};
 use coordination::tree::Node;
 use coordination::{ANY_VERSION, Coordination, CreateMode, Error};
 use futures::FutureExt as _;
-use model::{Table, TableId, TableName};
+use model::{CollectTree as _, Table, TableId, TableName};
 use tokio::time::sleep;
 use tracing::debug;
 
@@ -247,12 +247,14 @@ fn limit_times(admin: &Admin, record: &mut BackupsRecord) {
     let mut times = Vec::from_iter(std::mem::take(&mut record.restorable));
     times.retain(|(table, _)| has_history(admin, *table));
     times.sort_unstable_by_key(|(_, millis)| std::cmp::Reverse(*millis));
-    record.restorable = times.into_iter().take(MAX_TIMES).collect();
+    record.restorable = times.into_iter().take(MAX_TIMES).collect_tree();
     let is_scheduled = share::policy(admin).every_millis.is_some();
     let snapshot = admin.directory.snapshot();
     let times = std::mem::take(&mut record.backed_up).into_iter();
     let times = times.filter(|(table, _)| is_scheduled && snapshot.by_id(*table).is_some());
-    record.backed_up = times.take(MAX_TIMES - record.restorable.len()).collect();
+    record.backed_up = times
+        .take(MAX_TIMES - record.restorable.len())
+        .collect_tree();
 }
 
 /// Adds another router's report. Only the controller knows of oversized shards.

@@ -9,7 +9,7 @@ use coordination::records::RouterOffer;
 use coordination::tree::Node;
 use coordination::{Coordination, Watch, registry};
 use model::job::{Job, JobId};
-use model::{LoadFrom, RouterId, Table, TableId};
+use model::{CollectTree as _, LoadFrom, RouterId, Table, TableId};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -238,7 +238,7 @@ pub(crate) fn offer(admin: &Admin) -> RouterOffer {
     let keeps = share.hold.lock().keeps(works, works_for_any, now, limit);
     let all = share.begun.lock();
     let kept = all.keys().filter(|(_, needs_store)| keeps || !needs_store);
-    let begun = kept.map(|(key, _)| *key).take(MAX_BEGUN).collect();
+    let begun = kept.map(|(key, _)| *key).take(MAX_BEGUN).collect_tree();
     RouterOffer { abilities, begun }
 }
 
@@ -273,7 +273,9 @@ pub(crate) async fn refresh(admin: &Admin, store: &dyn Coordination) {
 
 async fn read(store: &dyn Coordination) -> Result<Roster, registry::Error> {
     let routers = registry::read_routers(store).await?.entries.into_iter();
-    let routers = routers.map(|(id, record)| (id, record.value)).collect();
+    let routers = routers
+        .map(|(id, record)| (id, record.value))
+        .collect_tree();
     Ok(Roster::new(routers, read_controller(store).await?))
 }
 

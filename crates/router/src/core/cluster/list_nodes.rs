@@ -7,7 +7,7 @@ use api::internal::DescribeResponse;
 use coordination::records::{LiveNodeRecord, MemberRecord};
 use coordination::registry;
 use environment::join_all;
-use model::{NodeId, Shard, Table, TableId};
+use model::{CollectTree as _, NodeId, Shard, Table, TableId};
 use tokio::time::{Instant, timeout_at};
 
 use crate::core::admin::Admin;
@@ -80,8 +80,8 @@ impl Known {
             }
         }
         Ok(Self {
-            members: members.collect(),
-            live: live.collect(),
+            members: members.collect_tree(),
+            live: live.collect_tree(),
             placed,
             tombstones,
         })
@@ -90,7 +90,7 @@ impl Known {
     fn nodes(&self) -> BTreeSet<NodeId> {
         let members = self.members.keys();
         let others = self.live.keys().chain(self.placed.keys());
-        members.chain(others).copied().collect()
+        members.chain(others).copied().collect_tree()
     }
 
     fn describe(&self, node: NodeId, answer: Option<DescribeResponse>) -> ListedNode {

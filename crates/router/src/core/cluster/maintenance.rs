@@ -11,7 +11,7 @@ use api::{Error, Reason};
 use coordination::records::{MaintenanceRecord, Record as _};
 use coordination::tree::Node;
 use coordination::{Coordination, CreateMode, Server};
-use model::NodeId;
+use model::{CollectTree as _, NodeId};
 use tokio::time::{Instant, timeout_at};
 
 use super::stopping::{Machines, is_current};
@@ -42,7 +42,7 @@ impl Look {
         if !known.complete {
             return Err(unavailable("this router has not read it yet"));
         }
-        let nodes = known.members.keys().copied().collect();
+        let nodes = known.members.keys().copied().collect_tree();
         let answers = admin
             .data_nodes
             .ask_all_by_any_way(&known, &nodes, about(None, false));
@@ -79,7 +79,7 @@ impl Look {
                 .nodes
                 .iter()
                 .map(|it| (*it, incarnation(it).unwrap_or_default()))
-                .collect(),
+                .collect_tree(),
             until_millis: now_millis + request.hold_millis,
         }
     }

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use api::Reason;
 use api::internal::{ReplicaState, ReplicaStatus};
-use model::{NodeId, Shard, ShardId, TableName, split};
+use model::{CollectTree as _, NodeId, Shard, ShardId, TableName, split};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::core::admin::Admin;
@@ -66,7 +66,9 @@ pub(crate) struct ShardProblem {
 pub(super) async fn examine(admin: &Admin, cluster: &Cluster<'_>, deadline: Instant) -> Shards {
     let mut shards = judge(cluster);
     let nodes = cluster.snapshot.members.keys().copied();
-    let nodes: BTreeSet<_> = nodes.filter(|it| cluster.answer(*it).is_some()).collect();
+    let nodes: BTreeSet<_> = nodes
+        .filter(|it| cluster.answer(*it).is_some())
+        .collect_tree();
     let confirm = async {
         for pause in PAUSES {
             if shards.behind.is_empty() && !shards.problems.iter().any(|it| it.may_be_handover) {
@@ -79,7 +81,7 @@ pub(super) async fn examine(admin: &Admin, cluster: &Cluster<'_>, deadline: Inst
                 .await;
             let snapshot = Arc::clone(&admin.directory.snapshot());
             let later = judge(&Cluster::new(&snapshot, &answers));
-            let lasting: BTreeSet<_> = later.problems.iter().map(|it| it.id).collect();
+            let lasting: BTreeSet<_> = later.problems.iter().map(|it| it.id).collect_tree();
             shards
                 .problems
                 .retain(|it| !it.may_be_handover || lasting.contains(&it.id));
@@ -87,7 +89,7 @@ pub(super) async fn examine(admin: &Admin, cluster: &Cluster<'_>, deadline: Inst
             let lasts = |it: &(ShardId, NodeId)| {
                 shards.behind.contains(it) || shards.incomplete.contains(&it.0)
             };
-            shards.behind = later.behind.into_iter().filter(lasts).collect();
+            shards.behind = later.behind.into_iter().filter(lasts).collect_tree();
             shards.incomplete = later.incomplete;
         }
     };

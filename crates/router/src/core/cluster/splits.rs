@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use coordination::records::OversizedShard;
+use model::CollectTree as _;
 
 use super::security::named;
 use crate::core::placement::Cluster;
@@ -19,7 +20,10 @@ pub(super) fn examine(
     cluster: &Cluster<'_>,
     oversized: &[OversizedShard],
 ) -> (SplitCounts, Vec<String>) {
-    let reasons: BTreeMap<_, _> = oversized.iter().map(|it| (it.shard, &it.reason)).collect();
+    let reasons: BTreeMap<_, _> = oversized
+        .iter()
+        .map(|it| (it.shard, &it.reason))
+        .collect_tree();
     let (mut counts, mut groups) = (SplitCounts::default(), BTreeMap::<_, Vec<String>>::new());
     for table in cluster.tables() {
         for (id, _) in table.shard_ids() {

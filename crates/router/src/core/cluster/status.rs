@@ -9,7 +9,7 @@ use coordination::records::{
     EntryState, MaintenanceRecord, MemberRecord, RouterRecord, RouterSecurity,
 };
 use coordination::{Server, registry};
-use model::{ClusterId, Level, NodeId, RouterId, Table, TableState};
+use model::{ClusterId, CollectTree as _, Level, NodeId, RouterId, Table, TableState};
 use tokio::time::{Instant, timeout_at};
 
 use super::disks;
@@ -91,7 +91,11 @@ pub(crate) async fn status(
     if outdated.is_empty() {
         access_keys = last_used::list(admin, deadline).await;
     }
-    let members: BTreeSet<NodeId> = cluster.members.iter().map(|member| member.id).collect();
+    let members: BTreeSet<NodeId> = cluster
+        .members
+        .iter()
+        .map(|member| member.id)
+        .collect_tree();
     let Survey {
         snapshot,
         mut answers,
@@ -185,7 +189,10 @@ fn backup_stores(cluster: &Processes) -> Vec<String> {
 
 /// Says so if the controller replaces no replicas, because too many nodes are away.
 fn held_back(tables: &[&Table], cluster: &Processes) -> Option<String> {
-    let placed: BTreeSet<NodeId> = tables.iter().flat_map(|table| nodes_of(table)).collect();
+    let placed: BTreeSet<NodeId> = tables
+        .iter()
+        .flat_map(|table| nodes_of(table))
+        .collect_tree();
     let members = cluster.members.iter().map(|member| member.id);
     let away = members.filter(|node| placed.contains(node) && !cluster.live.contains(node));
     too_many_away(away.count(), cluster.members.len())
@@ -234,7 +241,7 @@ fn repairs(cluster: &Cluster<'_>) -> Vec<String> {
     let mut notices: Vec<String> = all.into_iter().filter_map(say).collect();
     let zones = |nodes: &mut dyn Iterator<Item = &NodeId>| {
         let zones = nodes.filter_map(|it| members.get(it)?.zone.as_ref());
-        zones.collect::<BTreeSet<_>>().len()
+        zones.collect_tree::<BTreeSet<_>>().len()
     };
     if stuck > 0 && zones(&mut live.iter()) < zones(&mut members.keys()) {
         notices.push(
@@ -382,10 +389,10 @@ async fn read_cluster(session: &Session) -> Result<Processes, registry::Error> {
     let members = registry::read_members(store).await?.entries.into_values();
     let live = registry::read_live_nodes(store).await?.entries.into_keys();
     Ok(Processes {
-        routers: routers.collect(),
+        routers: routers.collect_tree(),
         controller,
         members: members.map(|member| member.value).collect(),
-        live: live.collect(),
+        live: live.collect_tree(),
         in_doubt: in_doubt(session).await?,
     })
 }

@@ -7,7 +7,7 @@ use api::internal::{Configuration, Member, ReplicaState, ReplicaStatus};
 use api::symptoms;
 use coordination::Server;
 use model::address::host_of;
-use model::{NodeId, Shard, ShardId};
+use model::{CollectTree as _, NodeId, Shard, ShardId};
 
 use super::shards::serving;
 use crate::core::placement::Cluster;
@@ -69,7 +69,7 @@ impl Machines {
             .iter()
             .copied()
             .filter(|it| !is_down(cluster, *it))
-            .collect();
+            .collect_tree();
         let mut reasons: Vec<_> = running
             .iter()
             .filter_map(|it| start_obstacle(cluster, *it))
@@ -123,7 +123,7 @@ impl Machines {
             .addresses
             .iter()
             .map(|it| host_of(it))
-            .collect::<BTreeSet<_>>()
+            .collect_tree::<BTreeSet<_>>()
             .len();
         let verdict = if all > 0 && 2 * left <= all {
             format!("ZooKeeper would keep only {left} of {all} servers")

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ::dynamodb::table::Zones;
-use model::{NodeId, TableName};
+use model::{CollectTree as _, NodeId, TableName};
 
 use super::list_nodes::NodeReport;
 use super::security::named;
@@ -33,7 +33,7 @@ pub(crate) fn zones(nodes: &[NodeReport]) -> BTreeMap<&str, Zone> {
     let reachable = nodes.iter().filter(|it| it.answer.is_some());
     let reachable: BTreeMap<_, _> = reachable
         .filter_map(|it| Some((it.member.id, it.member.zone.as_ref()?)))
-        .collect();
+        .collect_tree();
     let mut zones = BTreeMap::<&str, Zone>::new();
     for node in nodes {
         let Some(name) = &node.member.zone else {
@@ -85,7 +85,7 @@ pub(super) fn homes(cluster: &Cluster<'_>) -> Vec<Home> {
 fn at_risk(cluster: &Cluster<'_>) -> Option<String> {
     let members = cluster.snapshot.members.values();
     let zones = Zones {
-        members: members.map(|it| (it.id, it.zone.as_deref())).collect(),
+        members: members.map(|it| (it.id, it.zone.as_deref())).collect_tree(),
         index_tables: Vec::new(),
         eventual_as_strong: false,
     };

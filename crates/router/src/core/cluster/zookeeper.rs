@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use coordination::records::{RouterDistances, RouterRecord};
 use coordination::{Coordination, Server};
-use model::RouterId;
+use model::{CollectTree as _, RouterId};
 use rpc::DISTANT;
 
 use crate::core::admin::Admin;
@@ -49,7 +49,7 @@ fn near_servers<'a>(
     let is_near = |server: &Server| server.round_trip.is_some_and(|it| it < DISTANT);
     let near = servers.into_iter().filter(is_near);
     near.filter_map(|it| Some((it.address, zone?.to_owned())))
-        .collect()
+        .collect_tree()
 }
 
 /// The address of ZooKeeper's leader, and its zone if the routers agree on one. After an election,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use api::internal::{Configuration, DescribeRequest, DescribeResponse, Member};
 use environment::join_all;
-use model::{NodeId, Shard, TableId, TransactionId, Undecided};
+use model::{CollectTree as _, NodeId, Shard, TableId, TransactionId, Undecided};
 use tokio::time::Instant;
 use tracing::{debug, warn};
 
@@ -89,7 +89,7 @@ impl DataNodes {
                 self.ask_node(node, about(table, false), patience).await,
             )
         });
-        join_all(questions).await.into_iter().collect()
+        join_all(questions).await.into_iter().collect_tree()
     }
 
     /// Asks all these nodes for the transactions that have been prepared for at least this long.
@@ -140,7 +140,7 @@ impl DataNodes {
             .into_iter()
             .flatten()
             .flat_map(|it| it.splitting_tables);
-        tables.map(TableId).collect()
+        tables.map(TableId).collect_tree()
     }
 
     /// The totals of the live nodes that answer.

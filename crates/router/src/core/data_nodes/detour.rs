@@ -10,7 +10,7 @@ use std::time::Duration;
 use api::internal::{DescribeRequest, DescribeResponse};
 use environment::join_all;
 use futures::FutureExt as _;
-use model::NodeId;
+use model::{CollectTree as _, NodeId};
 use tokio::time::timeout;
 
 use super::DataNodes;
@@ -32,7 +32,7 @@ impl DataNodes {
     ) -> Answers {
         let ask = |node| async move { (node, self.ask_by_any_way(known, node, request).await) };
         let answers = join_all(nodes.iter().copied().map(ask)).await;
-        answers.into_iter().collect()
+        answers.into_iter().collect_tree()
     }
 
     /// An error is that of the direct attempt. A slow node is asked only once.

@@ -8,7 +8,7 @@ use coordination::records::{BackupIdsRecord, MaintenanceRecord, decode_at};
 use coordination::registry::{self, Error};
 use coordination::tree::Node;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
-use model::{TableId, TableName};
+use model::{CollectTree as _, TableId, TableName};
 use tracing::error;
 
 use super::snapshot::{Snapshot, TableEntry};
@@ -45,7 +45,7 @@ pub(crate) async fn tables_of(
     let found = found
         .into_values()
         .map(|entry| (entry.value.name.clone(), entry));
-    let found: BTreeMap<TableName, Arc<TableEntry>> = found.collect();
+    let found: BTreeMap<TableName, Arc<TableEntry>> = found.collect_tree();
     let found = &found;
     let reads = names.into_iter().map(|name| async move {
         match found.get(&name) {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use coordination::records::{MaintenanceRecord, MemberRecord};
 use coordination::registry::Versioned;
-use model::{ClusterId, NodeId, Shard, Table, TableId};
+use model::{ClusterId, CollectTree as _, NodeId, Shard, Table, TableId};
 use rustc_hash::FxHashMap;
 
 /// A table with the version of its znode, for compare-and-set writes.
@@ -14,7 +14,7 @@ pub(crate) type TableEntry = Versioned<Table>;
 /// The nodes that hold replicas of a table.
 pub(crate) fn nodes_of(table: &Table) -> BTreeSet<NodeId> {
     let shards = table.shards.iter();
-    shards.flat_map(Shard::holders).collect()
+    shards.flat_map(Shard::holders).collect_tree()
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

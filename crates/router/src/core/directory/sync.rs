@@ -13,7 +13,7 @@ use coordination::registry::{self, Error};
 use coordination::tree::Node;
 use coordination::{Change, Coordination, SessionState};
 use futures::{StreamExt as _, stream};
-use model::{Shard, TableId, TableName, split};
+use model::{CollectTree as _, Shard, TableId, TableName, split};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 use tracing::{debug, warn};
@@ -191,7 +191,7 @@ impl DirectorySync<'_> {
         }
         if dirty.live {
             let listing = registry::read_live_nodes(store).await?;
-            snapshot.live = listing.entries.into_keys().collect();
+            snapshot.live = listing.entries.into_keys().collect_tree();
         }
         if dirty.all_tables
             || dirty

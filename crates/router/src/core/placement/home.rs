@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use ::dynamodb::tags::HOME;
-use model::{Table, TableId, TableSettings};
+use model::{CollectTree as _, Table, TableId, TableSettings};
 
 use crate::core::directory::Snapshot;
 
@@ -18,7 +18,7 @@ pub(crate) fn of(settings: &TableSettings) -> Option<&str> {
 pub(crate) fn for_index(table: &Table) -> TableSettings {
     let tag = of(&table.settings).map(|zone| (HOME.to_owned(), zone.to_owned()));
     TableSettings {
-        tags: tag.into_iter().collect(),
+        tags: tag.into_iter().collect_tree(),
         ..TableSettings::default()
     }
 }
@@ -38,5 +38,5 @@ pub(crate) fn all(
 pub(super) fn by_table(snapshot: &Snapshot) -> BTreeMap<TableId, &str> {
     all(snapshot)
         .flat_map(|(_, zone, ids)| ids.map(move |id| (id, zone)))
-        .collect()
+        .collect_tree()
 }

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::internal::{QuarantinedReplica, ReplicaState, ReplicaStatus};
 use model::split::is_within;
-use model::{Fate, HashRange, KeyHash, NodeId, Shard, Table};
+use model::{CollectTree as _, Fate, HashRange, KeyHash, NodeId, Shard, Table};
 
 use crate::core::data_nodes::describe::{Answers, placed};
 
@@ -196,7 +196,7 @@ fn tile(range: HashRange, mut sorted: &[&Candidate]) -> Result<Vec<Shard>, Strin
 
 /// The shards that have taken the places of rows, by the numbers of these rows.
 fn newer(table: &Table, answers: &Answers) -> BTreeMap<u32, Vec<Candidate>> {
-    let listed: BTreeSet<_> = table.shards.iter().map(|it| it.number).collect();
+    let listed: BTreeSet<_> = table.shards.iter().map(|it| it.number).collect_tree();
     let is_unlisted = |id, number| id == table.id.0 && !listed.contains(&number);
     let mut found = Vec::new();
     for (&node, answer) in answers {

@@ -4,7 +4,9 @@
 use api::Error;
 use api::internal::{ReplicaState, ReplicaStatus};
 use environment::join_all;
-use model::{Fate, Features, NodeId, Progress, Shard, Table, TableId, TableName, split};
+use model::{
+    CollectTree as _, Fate, Features, NodeId, Progress, Shard, Table, TableId, TableName, split,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::{Instant, timeout};
@@ -179,7 +181,7 @@ async fn split_obstacles(
         .oversized()
         .into_iter()
         .filter(|it| it.shard.table == table);
-    own.map(|it| (it.shard.number, it.reason)).collect()
+    own.map(|it| (it.shard.number, it.reason)).collect_tree()
 }
 
 /// The number of items and their size, by the replica of each shard that has applied most.
@@ -192,7 +194,10 @@ pub(crate) async fn size(admin: &Admin, table: &Table) -> (u64, u64) {
 
 /// The same for several tables. It asks each node once.
 pub(crate) async fn sizes(admin: &Admin, tables: Vec<&Table>) -> BTreeMap<TableId, (u64, u64)> {
-    let nodes = tables.iter().flat_map(|table| nodes_of(table)).collect();
+    let nodes = tables
+        .iter()
+        .flat_map(|table| nodes_of(table))
+        .collect_tree();
     let only = tables
         .first()
         .filter(|_| tables.len() == 1)
@@ -201,7 +206,7 @@ pub(crate) async fn sizes(admin: &Admin, tables: Vec<&Table>) -> BTreeMap<TableI
     tables
         .iter()
         .map(|table| (table.id, size_in(&answers, table)))
-        .collect()
+        .collect_tree()
 }
 
 fn size_in(answers: &Answers, table: &Table) -> (u64, u64) {
@@ -213,7 +218,10 @@ fn size_in(answers: &Answers, table: &Table) -> (u64, u64) {
         }
     }
     // A parent still has the items of its children.
-    let parents: BTreeSet<_> = shards.keys().flat_map(|&it| split::ancestors(it)).collect();
+    let parents: BTreeSet<_> = shards
+        .keys()
+        .flat_map(|&it| split::ancestors(it))
+        .collect_tree();
     shards.retain(|&number, _| !parents.contains(&number) && table.fate(number) != Fate::GivenUp);
     let shards = shards.into_values();
     shards.fold((0, 0), |(items, bytes), shard| {
@@ -234,7 +242,7 @@ pub(crate) async fn index_sizes<F: Future<Output = Result<(Features, Progress), 
         let entry = snapshot.by_id(global.serving?)?;
         Some(async { (global.index.name.clone(), size(admin, &entry.value).await) })
     });
-    let mut sizes: BTreeMap<_, _> = join_all(global).await.into_iter().collect();
+    let mut sizes: BTreeMap<_, _> = join_all(global).await.into_iter().collect_tree();
     if table.features.local.is_empty() {
         return sizes;
     }

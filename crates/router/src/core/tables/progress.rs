@@ -4,7 +4,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use api::internal::{ReplicaState, ReplicaStatus};
-use model::{NodeId, Table, TableState};
+use model::{CollectTree as _, NodeId, Table, TableState};
 
 use crate::core::data_nodes::describe::Answers;
 
@@ -87,7 +87,7 @@ fn unfinished(
         let gone =
             |node: &&NodeId| lost.contains(*node) || (answers(node) && status(node).is_none());
         let holders = shard.holders();
-        let gone: BTreeSet<NodeId> = holders.iter().filter(gone).copied().collect();
+        let gone: BTreeSet<NodeId> = holders.iter().filter(gone).copied().collect_tree();
         let left = holders.iter().filter(|node| !gone.contains(node));
         if left.clone().count() > shard.nodes.len() / 2 && !holders.iter().any(sealed) {
             unfinished.shards += 1;

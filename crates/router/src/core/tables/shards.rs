@@ -7,7 +7,9 @@ use std::time::Duration;
 use api::internal::ReplicaState;
 use api::{Error, Reason};
 use coordination::registry;
-use model::{Fate, Level, NodeId, Shard, ShardId, Table, TableName, TableState, split};
+use model::{
+    CollectTree as _, Fate, Level, NodeId, Shard, ShardId, Table, TableName, TableState, split,
+};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::cover;
@@ -104,7 +106,13 @@ pub(crate) async fn recover(
         let listed = split::ancestors(number).find(|it| entry.value.shard(*it).is_some());
         let (id, shard) = find(&entry.value, listed.unwrap_or(number))?;
         // Nodes without a session in ZooKeeper may still serve.
-        let members = admin.directory.snapshot().members.keys().copied().collect();
+        let members = admin
+            .directory
+            .snapshot()
+            .members
+            .keys()
+            .copied()
+            .collect_tree();
         let answers = admin.data_nodes.describe_all(members, Some(id.table)).await;
         let outdated = |rest: &str| {
             refused(format!(

@@ -14,7 +14,7 @@
 //! | anything else | unclear |
 
 use coordination::registry::{self, is_removed, read_members, read_table};
-use model::{Table, TableId, TableState};
+use model::{CollectTree as _, Table, TableId, TableState};
 use tokio::time::{Instant, timeout_at};
 
 use super::Transactions;
@@ -71,7 +71,7 @@ impl Transactions {
         }
         let answers = self
             .data_nodes
-            .describe_all(members.entries.into_keys().collect(), Some(table))
+            .describe_all(members.entries.into_keys().collect_tree(), Some(table))
             .await;
         let silent = answers.values().filter(|answer| answer.is_err()).count();
         let bearable = if answers.len() > 2 { SILENT } else { 0 };

@@ -14,7 +14,7 @@
 use std::collections::BTreeSet;
 
 use environment::join_all;
-use model::{Command, Key, Response};
+use model::{CollectTree as _, Command, Key, Response};
 use tokio::time::Instant;
 
 use super::Transactions;
@@ -45,7 +45,7 @@ impl Transactions {
             let shards: BTreeSet<_> = keys
                 .iter()
                 .map(|it| shard_of(it).unwrap_or(group.shard))
-                .collect();
+                .collect_tree();
             let send = |shard| {
                 let part = Group {
                     shard,

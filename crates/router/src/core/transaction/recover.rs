@@ -13,7 +13,9 @@ use coordination::registry::{
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
-use model::{Decision, Participant, Timestamp, TransactionId, TransactionState, Undecided};
+use model::{
+    CollectTree as _, Decision, Participant, Timestamp, TransactionId, TransactionState, Undecided,
+};
 use parking_lot::Mutex;
 use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
@@ -168,7 +170,7 @@ impl Transactions {
         for id in participants
             .iter()
             .map(|it| it.table)
-            .collect::<BTreeSet<_>>()
+            .collect_tree::<BTreeSet<_>>()
         {
             let mut table = self.directory.snapshot().by_id(id).cloned();
             if table.is_none() {

@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::stream::{self, StreamExt as _};
 use model::{
-    Command, CommitId, KeptCommit, KeyHash, Operation, Read, Response, ShardId, TableId,
-    TransactionId, Upkeep,
+    CollectTree as _, Command, CommitId, KeptCommit, KeyHash, Operation, Read, Response, ShardId,
+    TableId, TransactionId, Upkeep,
 };
 use tokio::time::sleep;
 
@@ -70,7 +70,7 @@ impl Pass<'_> {
             pages.push((shard, commits));
         }
         let commits = pages.iter().flat_map(|(_, commits)| commits);
-        let asked: BTreeSet<_> = commits.flat_map(|it| self.participants(it)).collect();
+        let asked: BTreeSet<_> = commits.flat_map(|it| self.participants(it)).collect_tree();
         let prepared =
             BTreeMap::from_iter(each(&asked - &self.silent, |it| self.prepared(it)).await);
         self.silent

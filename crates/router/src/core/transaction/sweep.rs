@@ -10,7 +10,7 @@ use std::sync::Arc;
 use coordination::registry::{self, list_transactions, read_transactions};
 use coordination::tree::Node;
 use futures::stream::{self, StreamExt as _};
-use model::TransactionId;
+use model::{CollectTree as _, TransactionId};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
@@ -85,7 +85,9 @@ async fn sweep_entries(
         now.duration_since(since)
     };
     let old = seen.keys().copied();
-    let old = old.filter(|id| age(id) >= timing.entry_after).collect();
+    let old = old
+        .filter(|id| age(id) >= timing.entry_after)
+        .collect_tree();
     let entries = read_transactions(store, old).await?;
     if entries.is_empty() {
         return Ok(());

@@ -12,7 +12,7 @@ use coordination::registry::{self, list_transactions, read_routers, read_transac
 use coordination::tree::Node;
 use coordination::{Coordination, Watch};
 use futures::stream::{self, StreamExt as _};
-use model::RouterId;
+use model::{CollectTree as _, RouterId};
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, info};
 
@@ -39,7 +39,7 @@ pub(crate) async fn run(transactions: &Arc<Transactions>, session: &Arc<Session>
             match routers(store).await {
                 Ok(alive) => {
                     look = false;
-                    let vanished: BTreeSet<_> = known.difference(&alive).copied().collect();
+                    let vanished: BTreeSet<_> = known.difference(&alive).copied().collect_tree();
                     if !vanished.is_empty() {
                         info!(
                             ?vanished,
@@ -96,8 +96,8 @@ pub(crate) async fn routers(
         Ok(Node::Router(router)) => Some(router),
         Ok(_) | Err(_) => None,
     });
-    let unreadable: BTreeSet<_> = unreadable.collect();
-    Ok(listing.entries.into_keys().chain(unreadable).collect())
+    let unreadable: BTreeSet<_> = unreadable.collect_tree();
+    Ok(listing.entries.into_keys().chain(unreadable).collect_tree())
 }
 
 /// Recovers the transactions of these routers. Returns the routers with unfinished transactions.
@@ -124,5 +124,5 @@ async fn take_over(
     let ends: Vec<_> = ends.collect().await;
     let left = ends.into_iter();
     let left = left.filter(|(_, end)| *end == txn::recovery::End::GivenUp);
-    Ok(left.map(|(router, _)| router).collect())
+    Ok(left.map(|(router, _)| router).collect_tree())
 }

@@ -10,7 +10,7 @@ use ::dynamodb::table::{self, Restore, RestoreSource};
 use ::dynamodb::{Error, Exception, Region, constant};
 use api::Reason;
 use backup::Ending;
-use model::{ClusterId, TableName};
+use model::{ClusterId, CollectTree as _, TableName};
 use tokio::time::{Instant, timeout_at};
 
 use super::error::Failure;
@@ -71,7 +71,7 @@ impl Service {
     ) -> Result<&Admin, Failure> {
         for table in tables
             .into_iter()
-            .collect::<std::collections::BTreeSet<_>>()
+            .collect_tree::<std::collections::BTreeSet<_>>()
         {
             self.database.admin(call, Some(table), Right::Admin)?;
         }

@@ -12,7 +12,7 @@ use ::dynamodb::table::{
 use ::dynamodb::tags::{self, Resource, Tags};
 use ::dynamodb::{Error, Exception, OperationName, Region, constant, expiry, off};
 use api::Reason;
-use model::{Consistency, Features, Level, Table, TableName, TableState};
+use model::{CollectTree as _, Consistency, Features, Level, Table, TableName, TableState};
 
 use super::error::Failure;
 use super::{Context, Service};
@@ -220,7 +220,7 @@ impl Service {
         let (members, indexes) = (snapshot.members.values(), table.features.global.iter());
         let indexes = indexes.flat_map(|it| [it.serving, it.building]);
         let zones = Zones {
-            members: members.map(|it| (it.id, it.zone.as_deref())).collect(),
+            members: members.map(|it| (it.id, it.zone.as_deref())).collect_tree(),
             index_tables: indexes
                 .filter_map(|id| Some(&snapshot.by_id(id?)?.value))
                 .collect(),

@@ -13,7 +13,7 @@ use api::v1::{
     TableDescription,
 };
 use api::{Error, Reason};
-use model::{NodeId, Table, TableId, split};
+use model::{CollectTree as _, NodeId, Table, TableId, split};
 use tokio::time::{Instant, sleep};
 
 use super::describe_table::description;
@@ -95,7 +95,13 @@ async fn survey(admin: &Admin) -> Result<ListQuarantinedResponse, Error> {
     if !admin.directory.snapshot().complete {
         return Err(unavailable("the tables are not read yet"));
     }
-    let members: BTreeSet<NodeId> = admin.directory.snapshot().members.keys().copied().collect();
+    let members: BTreeSet<NodeId> = admin
+        .directory
+        .snapshot()
+        .members
+        .keys()
+        .copied()
+        .collect_tree();
     let answers = admin.data_nodes.describe_all(members, None).await;
     let silent = answers.iter().filter(|(_, answer)| answer.is_err());
     let lost = by_table(&answers)

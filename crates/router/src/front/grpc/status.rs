@@ -5,7 +5,7 @@ use api::v1::{
     AccessKeyUse, Maintenance, RouterStatus, ShardProblem, StatusRequest, StatusResponse,
     TableBackups, TableHome, TransactionCounters, TriggerStatus, ZoneStatus, ZookeeperServer,
 };
-use model::TableState;
+use model::{CollectTree as _, TableState};
 
 use super::nodes::node_status;
 use crate::core::background::trigger_health::TriggerHealth;
@@ -31,7 +31,7 @@ pub(crate) async fn status(
         .iter()
         .filter(holds_any)
         .map(|it| it.member.id)
-        .collect();
+        .collect_tree();
     let undecidable = Box::pin(database.transactions.undecidable(holders, call.deadline)).await;
     status.notices.extend(undecidable.iter().map(|id| {
         format!("transaction {id} locks its items until you decide it: see `minidynamo transaction {id}`")

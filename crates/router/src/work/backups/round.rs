@@ -20,7 +20,7 @@ use std::collections::{BTreeSet, VecDeque};
 use backup::{ChangeLine, Definition, Folder, Header, Info, Packed, Positions};
 use environment::join_all;
 use futures::future::join;
-use model::{Archive, Bounds, Breakage, Cause, Change, Timestamp, split};
+use model::{Archive, Bounds, Breakage, Cause, Change, CollectTree as _, Timestamp, split};
 use tokio::sync::SemaphorePermit;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -171,7 +171,7 @@ impl<'a> Writer<'a> {
                     .bounds
                     .iter()
                     .map(|(source, it)| (*source, it.start))
-                    .collect(),
+                    .collect_tree(),
                 stored: self.stored.clone(),
                 number: self.number.unwrap_or_default(),
             }),
@@ -370,8 +370,8 @@ impl Pending {
 /// The starts of the sources with which the archive began. Fails unless all others come from splits:
 /// a shard that was recovered from a replica without the archive takes it for a new one.
 fn first_sources(info: &Info, answers: &Answers) -> Result<Positions, Error> {
-    let shards: BTreeSet<_> = info.sources.iter().copied().collect();
-    let sources: BTreeSet<_> = shards.iter().copied().map(split::source).collect();
+    let shards: BTreeSet<_> = info.sources.iter().copied().collect_tree();
+    let sources: BTreeSet<_> = shards.iter().copied().map(split::source).collect_tree();
     let mut first = Positions::new();
     for (&source, bounds) in &answers.bounds {
         if sources.contains(&source) {

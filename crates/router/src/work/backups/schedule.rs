@@ -13,7 +13,7 @@ use ::dynamodb::time::utc;
 use backup::Scheduled;
 use environment::join_all;
 use futures::future::join;
-use model::{Level, Table, TableId};
+use model::{CollectTree as _, Level, Table, TableId};
 use tokio::time::{Instant, sleep};
 
 use self::standing::{Last, Standing};
@@ -95,7 +95,7 @@ async fn back_up(admin: &Admin) {
         let times = standings
             .iter()
             .filter_map(|(id, it)| Some((*id, it.backed_up()?)));
-        *admin.reports.backed_up.lock() = times.collect();
+        *admin.reports.backed_up.lock() = times.collect_tree();
         let (slot, now) = (admin.now_millis() / every.max(1) * every, Instant::now());
         let mut due = tables.clone();
         due.retain(|table| {
@@ -108,7 +108,7 @@ async fn back_up(admin: &Admin) {
         let failures = begin(admin, &due, policy, slot).await;
         let failures =
             failures.unwrap_or_else(|error| due.iter().map(|it| (it.id, error.clone())).collect());
-        let mut failures = BTreeMap::from_iter(failures);
+        let mut failures: BTreeMap<_, _> = failures.into_iter().collect_tree();
         for table in due {
             standings.entry(table.id).or_default().failure =
                 failures.remove(&table.id).map(|it| it.to_string());

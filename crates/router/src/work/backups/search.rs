@@ -14,7 +14,7 @@ use ::dynamodb::backup::{ListBackups, key};
 use backup::{Info, Repository};
 use environment::join_all;
 use futures::future::try_join_all;
-use model::{ArchiveId, ClusterId, TableId, TableName, Timestamp};
+use model::{ArchiveId, ClusterId, CollectTree as _, TableId, TableName, Timestamp};
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -100,7 +100,7 @@ impl Search<'_> {
     /// The folders that may have a wanted backup.
     async fn tables(&self) -> Result<Vec<TableFolder>, Error> {
         let (all, mut wanted) = (self.repository.tables().await?, Vec::new());
-        let ids: BTreeSet<_> = all.iter().map(|it| it.1).collect();
+        let ids: BTreeSet<_> = all.iter().map(|it| it.1).collect_tree();
         self.admin
             .shared
             .stored_names

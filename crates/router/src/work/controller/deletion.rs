@@ -20,7 +20,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{NodeId, Shard, ShardId, TableId};
+use model::{CollectTree as _, NodeId, Shard, ShardId, TableId};
 
 use super::machine::{Effect, Known, Patience};
 use crate::core::directory::{TableEntry, nodes_of};
@@ -111,14 +111,14 @@ impl Deletion {
         let replicas: BTreeMap<u32, Shard> = table
             .shard_ids()
             .map(|(id, shard)| (id.number, shard.clone()))
-            .collect();
+            .collect_tree();
         // A record from an old backup of ZooKeeper may not name all nodes that have replicas.
         let nodes = &(&nodes_of(table) | &table.former) | &known.live;
         let unsealed: BTreeSet<u32> = replicas
             .keys()
             .copied()
             .filter(|_| !mutant!(SealSkipped))
-            .collect();
+            .collect_tree();
         Self {
             table: table.id,
             version: entry.version,
@@ -133,7 +133,10 @@ impl Deletion {
             unsealed,
             replicas,
             destroying_since: None,
-            unconfirmed: nodes.iter().map(|node| (*node, Ask::new(now))).collect(),
+            unconfirmed: nodes
+                .iter()
+                .map(|node| (*node, Ask::new(now)))
+                .collect_tree(),
             nodes,
             gone: BTreeSet::new(),
             removal: Removal::Due(now),
@@ -251,11 +254,13 @@ impl Deletion {
         }
         let gone =
             |node: &NodeId| !self.unconfirmed.contains_key(node) || known.is_forgotten(*node);
-        let gone: BTreeSet<NodeId> = self.nodes.iter().copied().filter(gone).collect();
+        let gone: BTreeSet<NodeId> = self.nodes.iter().copied().filter(gone).collect_tree();
         if gone != self.gone {
             self.gone = gone;
             let unfinished = self.unsealed.iter().copied();
-            self.unfinished = unfinished.filter(|index| self.may_serve(*index)).collect();
+            self.unfinished = unfinished
+                .filter(|index| self.may_serve(*index))
+                .collect_tree();
         }
     }
 
@@ -329,10 +334,12 @@ impl Deletion {
             version: self.version,
             tombstones: unconfirmed
                 .filter(|_| !mutant!(TombstonesForgotten))
-                .collect(),
+                .collect_tree(),
             // The removal only has to check these nodes if a shard counts as finished because of
             // them.
-            forgotten: forgotten.filter(|_| !self.unsealed.is_empty()).collect(),
+            forgotten: forgotten
+                .filter(|_| !self.unsealed.is_empty())
+                .collect_tree(),
         }
     }
 
@@ -348,7 +355,7 @@ impl Deletion {
         (!self.unfinished.is_empty()).then(|| Effect::Waits {
             table: self.table,
             shards: self.unfinished.len(),
-            nodes: nodes.collect(),
+            nodes: nodes.collect_tree(),
         })
     }
 }

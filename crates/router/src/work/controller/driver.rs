@@ -8,7 +8,7 @@ use std::time::Duration;
 use api::Reason;
 use api::internal::ReplicaState;
 use coordination::registry::{self, Election};
-use model::{Command, NodeId, ShardId, TableId, TableState};
+use model::{CollectTree as _, Command, NodeId, ShardId, TableId, TableState};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -127,7 +127,7 @@ fn known(database: &Database) -> Option<Event> {
         tables: on_their_way.cloned().collect(),
         nodes: Known {
             live: snapshot.live.clone(),
-            members: snapshot.members.keys().copied().collect(),
+            members: snapshot.members.keys().copied().collect_tree(),
         },
     })
 }
@@ -246,7 +246,7 @@ impl Hands {
                 Event::Polled {
                     table,
                     node,
-                    leads: leads.map(|replica| replica.shard).collect(),
+                    leads: leads.map(|replica| replica.shard).collect_tree(),
                 }
             }
             Err(reason) => {

@@ -28,8 +28,8 @@ use coordination::registry;
 use coordination::tree::Node;
 use futures::{StreamExt as _, stream};
 use model::{
-    Command, Consistency, Features, IndexFault, Progress, Schema, Table, TableId, TableState,
-    Upkeep, limits,
+    CollectTree as _, Command, Consistency, Features, IndexFault, Progress, Schema, Table, TableId,
+    TableState, Upkeep, limits,
 };
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
@@ -79,7 +79,7 @@ pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubte
         let is_there = |id| snapshot.by_id(id).is_some_and(|it| is_alive(&it.value));
         let tables = || snapshot.tables().filter(|table| is_alive(&table.value));
         let named = tables().flat_map(|table| table.value.features.index_tables());
-        let named: BTreeSet<_> = named.map(|(id, _)| id).collect();
+        let named: BTreeSet<_> = named.map(|(id, _)| id).collect_tree();
         let is_unnamed = |table: &Table| !named.contains(&table.id) && table.is_index();
         let has_orphans = tables().any(|entry| is_unnamed(&entry.value));
         let deletes_orphans = has_orphans && has_all_tables(session, &snapshot).await;

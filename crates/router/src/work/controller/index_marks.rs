@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use api::Error;
 use futures::{StreamExt as _, stream};
-use model::TableState;
+use model::{CollectTree as _, TableState};
 use tokio::time::sleep;
 
 use super::features::{AT_ONCE, configure, soon};
@@ -52,7 +52,7 @@ pub(super) async fn run(database: &Database, session: &Session) {
 /// The index tables that serve, and whose shards may lack the mark.
 fn unmarked(snapshot: &Snapshot) -> Vec<Arc<TableEntry>> {
     let indexes = snapshot.tables().flat_map(|it| &it.value.features.global);
-    let serving: BTreeSet<_> = indexes.filter_map(|index| index.serving).collect();
+    let serving: BTreeSet<_> = indexes.filter_map(|index| index.serving).collect_tree();
     serving
         .into_iter()
         .filter_map(|id| snapshot.by_id(id))

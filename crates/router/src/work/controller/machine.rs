@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{NodeId, ShardId, TableId, TableState};
+use model::{CollectTree as _, NodeId, ShardId, TableId, TableState};
 
 use super::deletion::{Deletion, Room};
 use crate::core::directory::{TableEntry, nodes_of};
@@ -218,7 +218,7 @@ impl Controller {
                     .shards
                     .iter()
                     .map(|shard| shard.number)
-                    .collect(),
+                    .collect_tree(),
                 asked: BTreeSet::new(),
                 poll_at: now,
                 interval: self.patience.creating_poll.0,

@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coordination::registry::{self, Restoration};
-use model::{Table, TableId, TableName, limits};
+use model::{CollectTree as _, Table, TableId, TableName, limits};
 use tokio::time::Instant;
 use tracing::{debug, warn};
 
@@ -74,7 +74,7 @@ async fn look(
     doubted.lock().extend(tables.map(|&id| TableId(id)));
     let store = &*session.store;
     let outdated = totals.iter().flat_map(|total| &total.settings);
-    let outdated: BTreeSet<_> = outdated.map(|kept| TableId(kept.table)).collect();
+    let outdated: BTreeSet<_> = outdated.map(|kept| TableId(kept.table)).collect_tree();
     for id in outdated {
         let listed = database.directory.snapshot().by_id(id).cloned();
         if let Some(listed) = listed {
@@ -119,7 +119,7 @@ async fn look(
         .chain(&lost)
         .filter(|table| table.is_index() && table.features.version >= MARKED)
         .map(|table| table.id)
-        .collect();
+        .collect_tree();
     for mut table in lost {
         let id = table.id;
         let mut has_waited =

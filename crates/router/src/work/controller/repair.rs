@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use coordination::registry;
 use environment::join_all;
-use model::{NodeId, ShardId, Table};
+use model::{CollectTree as _, NodeId, ShardId, Table};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
@@ -107,7 +107,11 @@ async fn until_new_hole(database: &Database, known: &mut BTreeSet<(ShardId, Node
                 .into_iter()
                 .map(move |id| (id, node))
         });
-        let found = join_all(questions).await.into_iter().flatten().collect();
+        let found = join_all(questions)
+            .await
+            .into_iter()
+            .flatten()
+            .collect_tree();
         if !std::mem::replace(known, found).is_superset(known) {
             return;
         }

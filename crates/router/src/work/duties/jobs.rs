@@ -10,7 +10,7 @@ use coordination::tree::Node;
 use coordination::{Change, Coordination, Watch, registry};
 use environment::Duties;
 use model::job::{Job, JobId};
-use model::{TableName, TableState};
+use model::{CollectTree as _, TableName, TableState};
 use tokio::sync::Semaphore;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing::debug;
@@ -65,7 +65,7 @@ pub(super) async fn run(admin: &Admin, store: &dyn Coordination, watch: &mut Wat
                 State::Running(title, demand) => Some((*id, (title.clone(), demand.clone()))),
                 State::Ended { .. } => None,
             });
-            *admin.shared.share.jobs.lock() = running.collect();
+            *admin.shared.share.jobs.lock() = running.collect_tree();
         }
         tables.borrow_and_update();
         roster.borrow_and_update();
@@ -106,7 +106,7 @@ async fn read(
             .entries
             .into_values()
             .map(entry)
-            .collect();
+            .collect_tree();
         return Ok(());
     };
     for path in paths {
@@ -142,7 +142,7 @@ fn duties(admin: &Admin, known: &Known) -> BTreeSet<Duty> {
         let is_running = matches!(known.get(&job), Some(State::Running(..)));
         (!is_running).then(|| Duty::DeleteTable(job, table.name.clone()))
     });
-    for_jobs.chain(left).collect()
+    for_jobs.chain(left).collect_tree()
 }
 
 /// Asks ZooKeeper, because this router may learn of another router's table before it learns of the

@@ -3,7 +3,7 @@
 use coordination::records::encode_body;
 use coordination::tree::Node;
 use coordination::{ANY_VERSION, CreateMode, MultiOp};
-use model::{Table, TableId};
+use model::{CollectTree as _, Table, TableId};
 
 use super::Triggers;
 use super::catalog::Catalog;
@@ -49,7 +49,7 @@ impl SavedTriggers {
             let table = tables.iter().find(|it| it.name == trigger.table);
             if let Some(table) = table.filter(|_| *has_table) {
                 trigger.table_id = table.id;
-                positions.after = table.shards.iter().map(|it| (it.number, 0)).collect();
+                positions.after = table.shards.iter().map(|it| (it.number, 0)).collect_tree();
             }
             (trigger, positions)
         };

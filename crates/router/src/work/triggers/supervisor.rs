@@ -9,6 +9,7 @@ use std::sync::Arc;
 use coordination::tree::Node;
 use coordination::{Change, Coordination, registry};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use model::CollectTree as _;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
@@ -107,7 +108,7 @@ fn own_triggers(admin: &Admin, shared: &Triggers, session: &Session) -> BTreeMap
             share::router_of_trigger(admin, &it.uuid, &it.settings) == Some(session.router)
         })
         .map(|it| (it.uuid.clone(), it.clone()))
-        .collect()
+        .collect_tree()
 }
 
 /// Updates the router's copy. Returns whether a trigger was created, updated or deleted.

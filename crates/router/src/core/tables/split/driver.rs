@@ -9,7 +9,7 @@ use std::time::Duration;
 use api::internal::split_request::Step;
 use api::internal::{ChooseCut, Cut, Retire, SplitRequest};
 use environment::join_all;
-use model::{Level, NodeId, Shard, ShardId};
+use model::{CollectTree as _, Level, NodeId, Shard, ShardId};
 use tokio::time::{Instant, sleep};
 
 use super::planner::{Work, ready};
@@ -159,7 +159,7 @@ impl<'a> Driver<'a> {
         let Some(shard) = table.shard(id.number) else {
             return Ok(Progress::Ended);
         };
-        let nodes = &snapshot.live & &shard.nodes.iter().copied().collect();
+        let nodes = &snapshot.live & &shard.nodes.iter().copied().collect_tree();
         let answers = admin
             .data_nodes
             .look(nodes, Some(id.table), &mut self.looks)

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api::internal::Cut;
-use model::{NodeId, Shard, ShardId, Table, TableState, split};
+use model::{CollectTree as _, NodeId, Shard, ShardId, Table, TableState, split};
 
 use crate::core::placement::Cluster;
 
@@ -163,7 +163,7 @@ impl Planner {
             .iter()
             .map(|it| it.0)
             .filter(|id| cluster.is_splitting(*id))
-            .collect();
+            .collect_tree();
         let mut plan = Plan {
             splitting: active.len(),
             ..Plan::default()
@@ -219,7 +219,7 @@ impl Planner {
             replicas.any(|it| it.copy.is_some())
         });
         let driven = self.running.values().flat_map(|(_, nodes)| nodes);
-        copying.chain(driven).copied().collect()
+        copying.chain(driven).copied().collect_tree()
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use api::internal::{Configuration, DescribeResponse, Member, ReplicaState, ReplicaStatus};
 use coordination::records::MemberRecord;
-use model::{Level, NodeId, Table, TableId, TableState};
+use model::{CollectTree as _, Level, NodeId, Table, TableId, TableState};
 use tokio::time::Instant;
 
 use super::planner::Planner;
@@ -103,5 +103,5 @@ fn answers(snapshot: &Snapshot) -> Answers {
         }
     }
     let answer = |node: &NodeId| (*node, Ok(answers.remove(node).unwrap_or_default()));
-    snapshot.live.iter().map(answer).collect()
+    snapshot.live.iter().map(answer).collect_tree()
 }

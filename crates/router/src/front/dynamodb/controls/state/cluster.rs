@@ -9,8 +9,8 @@ use bytes::Bytes;
 use coordination::registry;
 use futures::future::try_join_all;
 use model::{
-    Command, Consistency, Key, Operation, Progress, Read, Response, Scan, Select, Shard, Table,
-    TableState, Upkeep, limits,
+    CollectTree as _, Command, Consistency, Key, Operation, Progress, Read, Response, Scan, Select,
+    Shard, Table, TableState, Upkeep, limits,
 };
 
 use super::Service;
@@ -106,7 +106,7 @@ impl Cluster {
                 Err(error) => Err(format!("table {}: {}", table.name, error.message)),
             }
         });
-        Ok(try_join_all(shards).await?.into_iter().collect())
+        Ok(try_join_all(shards).await?.into_iter().collect_tree())
     }
 
     /// The version of each shard's last write.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use items::EncodedItem;
 use model::features::expires_at;
-use model::{Key, Shard, Table, Upkeep};
+use model::{CollectTree as _, Key, Shard, Table, Upkeep};
 
 use super::cluster::{Cluster, pauses};
 
@@ -49,7 +49,7 @@ async fn expire(
             Ok(())
         };
         cluster.scan(table, shard, visit).await?;
-        let keys = first.get_or_insert_with(|| due.iter().map(|it| it.1.clone()).collect());
+        let keys = first.get_or_insert_with(|| due.iter().map(|it| it.1.clone()).collect_tree());
         due.retain(|(_, key)| keys.contains(key));
         if due.is_empty() {
             return Ok(keys.len() as u64);

@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use model::job::JobId;
-use model::{Key, Table, TableName, TableState};
+use model::{CollectTree as _, Key, Table, TableName, TableState};
 
 use super::MAX_IMAGE_BYTES;
 use super::cluster::{Cluster, text};
@@ -121,7 +121,7 @@ impl Image {
         Ok(Self {
             tables,
             triggers: SavedTriggers::read(admin, triggers, records).await?,
-            jobs: jobs.into_keys().collect(),
+            jobs: jobs.into_keys().collect_tree(),
         })
     }
 }
@@ -129,7 +129,7 @@ impl Image {
 /// The bytes of all different tables.
 fn size(images: &[&Image], more: &[Arc<TableImage>]) -> usize {
     let tables = images.iter().flat_map(|it| &it.tables).chain(more);
-    let sizes: BTreeMap<_, _> = tables.map(|it| (Arc::as_ptr(it), it.bytes)).collect();
+    let sizes: BTreeMap<_, _> = tables.map(|it| (Arc::as_ptr(it), it.bytes)).collect_tree();
     sizes.values().sum()
 }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use coordination::registry;
 use environment::join_all;
-use model::{Table, TableId, TableState};
+use model::{CollectTree as _, Table, TableId, TableState};
 use tokio::task::JoinSet;
 
 use super::cluster::{Cluster, pauses, text};
@@ -92,7 +92,7 @@ async fn unchanged(
 fn ids(tables: &[Table]) -> BTreeSet<TableId> {
     let indexes = tables.iter().flat_map(|it| it.features.index_tables());
     let own = tables.iter().map(|it| it.id);
-    indexes.map(|(id, _)| id).chain(own).collect()
+    indexes.map(|(id, _)| id).chain(own).collect_tree()
 }
 
 /// Ends and forgets the later exports and imports, with their tokens. An import would create a table.
