@@ -14,7 +14,7 @@ from pathlib import Path
 from function import Function
 from sites import HOST, PORTS, ROOT, Dev, Process, Site, Skipped, Writers, item, new_address, run, say
 
-DYNOXIDE = ROOT / "target/dynoxide/node_modules/@dynoxide/linux-x64/dynoxide"
+DYNOXIDE = ROOT / "target/dynoxide/bin/dynoxide"
 VIEW = "NEW_AND_OLD_IMAGES"
 
 
@@ -163,7 +163,7 @@ def coming_from_aws():
 def another_server():
     """Dynoxide plays AWS, so `sync` gets none of our server's extensions."""
     if not DYNOXIDE.exists():
-        raise Skipped("this test needs Dynoxide, which scripts/soak installs on Linux for x86-64")
+        raise Skipped("this test needs Dynoxide, which scripts/soak installs")
     port = next(PORTS)
     Process("dynoxide", DYNOXIDE, "--host", HOST, "--port", port).wait_for_port(port)
     move_in_and_back(Site([f"http://{HOST}:{port}"]), Function())
