@@ -2,7 +2,7 @@
 
 import math
 
-from .compare_ratios import MAIN_WORKS, WORKS, Point
+from .compare_ratios import MAIN_WORKS, SYSTEMS, WORKS, Point
 from .compare_report import Json
 from .svg import LEFT, WIDTH, Axis, document, line, rectangle, text
 
@@ -57,7 +57,11 @@ def bars(groups: dict[str, list[Json]], quantity: str, left: float, width: float
 
 
 def ratio_bars(rows: list[Json], top: float, many_items: int) -> list[str]:
-    title = f"Ratios: more is better for rates (dark), less for the others (light). Many items are {many_items:,}"
+    title = "Ratios: more is better"
+    if any(it["quantity"] != "rate" for it in rows):
+        title += " for rates (dark), less for the others (light)"
+    if any(SYSTEMS["grown"] in it["name"] for it in rows):
+        title += f". Many items are {many_items:,}"
     parts = [text(16, top, title, "bold"), line("range", (ONE, top + ROW / 2), (ONE, top + ROW * (len(rows) + 0.5)))]
     for number, row in enumerate(rows, 1):
         y, ratio = top + ROW * number, row["measured"]["median"]
