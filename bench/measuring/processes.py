@@ -117,9 +117,12 @@ class Process(subprocess.Popen[bytes]):
     def flag(self, name: str) -> str:
         return self.command[self.command.index(name) + 1]
 
-    def failure(self, what: str) -> SystemExit:
+    def logged(self) -> str:
         self.log.seek(0)
-        last_lines = self.log.read().decode(errors="replace").splitlines()[-15:]
+        return self.log.read().decode(errors="replace")
+
+    def failure(self, what: str) -> SystemExit:
+        last_lines = self.logged().splitlines()[-15:]
         return SystemExit("\n".join([f"`{' '.join(self.command[:4])} …` {what}", *last_lines]))
 
     def check_running(self) -> None:
@@ -132,6 +135,8 @@ class Process(subprocess.Popen[bytes]):
         line = self.stdout.readline().decode() if self.stdout and has_output else ""
         if not line.startswith("ready"):
             raise self.failure("did not start")
+        if "this build is not optimised" in self.logged():
+            raise self.failure("has the profile `quick`, which is not for measuring")
         return line
 
     def until_listening(self, address: str) -> None:

@@ -24,6 +24,12 @@ def test_a_server_that_ends_is_reported_with_its_last_lines() -> None:
             server.check_running()
 
 
+def test_a_build_without_optimisation_is_not_measured() -> None:
+    command = ["sh", "-c", "echo WARN this build is not optimised >&2; echo ready; exec sleep 600"]
+    with pytest.raises(SystemExit, match="not for measuring"), started(command) as server:
+        server.until_ready()
+
+
 def test_a_missing_program_is_named() -> None:
     with pytest.raises(SystemExit, match="/nonexistent/etcd"), started(["/nonexistent/etcd"]):
         pass

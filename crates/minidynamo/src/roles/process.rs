@@ -91,7 +91,8 @@ pub(super) fn run<R: Role>(
     start: impl Future<Output = Result<R, Failure>>,
 ) -> Result<(), Failure> {
     logging::start(log)?;
-    // The profile `quick`. Developers know that their debug builds are slow.
+    // The profile `quick`. Developers know that their debug builds are slow. The benchmarks look
+    // for these words.
     if env!("BUILT_WITH_OPT_LEVEL").starts_with('0') && !cfg!(debug_assertions) {
         tracing::warn!(
             "this build is not optimised: for measuring or production, build with --release"
