@@ -4,6 +4,7 @@ import json
 import os
 import random
 import select
+import signal
 import socket
 import subprocess
 import sys
@@ -151,12 +152,12 @@ class Process(subprocess.Popen[bytes]):
 
 
 @contextmanager
-def started(command: list[str]) -> Iterator[Process]:
+def started(command: list[str], stop: signal.Signals = signal.SIGKILL) -> Iterator[Process]:
     with tempfile.TemporaryFile("a+b") as log, Process(command, log) as process:
         try:
             yield process
         finally:
-            process.kill()
+            process.send_signal(stop)
 
 
 def start_zookeeper(directory: Path, processes: ExitStack, address: str = ZOOKEEPER) -> Process:
