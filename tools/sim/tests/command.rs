@@ -52,16 +52,16 @@ fn the_same_seed_gives_the_same_trace() {
         "backup-races",
         "splits",
     ];
-    each(&scenarios, |scenario| {
+    let digests = each(&scenarios, |scenario| {
         let (first, second) = (report("7", scenario), report("7", scenario));
         assert!(first.digest.1 > 1_000, "{first:?}");
         assert_eq!(first.digest, second.digest, "{scenario}");
         assert_eq!(first.micros, second.micros, "{scenario}");
         assert_eq!(first.operations, second.operations, "{scenario}");
         assert_eq!(first.faults, second.faults, "{scenario}");
+        first.digest
     });
-    let [seven, eight] = ["7", "8"].map(|seed| report(seed, "everything").digest);
-    assert_ne!(seven, eight);
+    assert!(!digests.contains(&report("8", "everything").digest));
 }
 
 #[test]
