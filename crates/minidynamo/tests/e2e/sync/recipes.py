@@ -228,7 +228,8 @@ def second_site():
     assert a.get("orders", "old-1") == item("old-1", "stale")
     for flag in ("", "--copy-again", "--adopt"):
         recipe.run(recipe.job_line + flag, code=4)
-    recipe.run("minidynamo sync --all $FROM_B $TO_A --state too-early --adopt", code=2)
+    # With --all, it might take the other table before it fails. The next owner would then wait for late writes.
+    recipe.run("minidynamo sync orders $FROM_B $TO_A --state too-early --adopt", code=2)
     assert f"trigger delete {only_trigger(a)}" in recipe.shell.output()
     b.assert_has(tables, stop(writers))
     recipe.up_to("Wait a minute")
