@@ -169,8 +169,8 @@ pub(super) fn ready_line(routers: &[RouterService], security: &Security) -> Stri
 pub(super) fn probe(service: &RouterService) -> Probe {
     let (health, trouble) = (service.health(), service.trouble());
     Box::new(move || {
-        let health = health.borrow();
-        let mut reasons = vec![health.reason.clone()];
+        let health = health.borrow().clone();
+        let mut reasons = vec![health.reason];
         reasons.extend(trouble());
         reasons.retain(|reason| !reason.is_empty());
         Health {

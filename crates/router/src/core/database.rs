@@ -159,9 +159,10 @@ impl Database {
             (splits.splitting, splits.oversized.len())
         };
         let keyring = self.options.access.keyring.as_ref();
+        let is_ready = self.health.borrow().ready;
         Metrics {
-            is_serving: self.health.borrow().ready && !self.is_cut_off(),
-            keys_differ: self.admin.shared.share.roster.borrow().has_different_keys(),
+            is_serving: is_ready && !self.is_cut_off(),
+            keys_differ: self.admin.shared.share.roster().has_different_keys(),
             revoked_keys_in_file: keyring.map_or(0, |it| it.current().refused.len()),
             splitting_shards,
             oversized_shards,

@@ -1,5 +1,7 @@
 //! The life cycle of a router: start, loss of the coordination store, shutdown.
 
+use std::sync::mpsc::TryRecvError;
+
 use api::Reason;
 use coordination::registry;
 use model::Level;
@@ -193,6 +195,25 @@ async fn a_shut_down_router_is_gone_from_the_store_and_another_leads() {
     })
     .await;
     two.create("people", 1).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scrapes_of_the_metrics_never_deadlock_with_routers_that_come_and_go() {
+    let cluster = Cluster::start(0).await;
+    let scraped = cluster.router().await;
+    let (metrics, trouble) = (scraped.router.metrics(), scraped.router.trouble());
+    let (stop, stopped) = std::sync::mpsc::channel::<()>();
+    let scraper = std::thread::spawn(move || {
+        while stopped.try_recv() == Err(TryRecvError::Empty) {
+            drop((metrics(), trouble()));
+        }
+    });
+    for _ in 0..20 {
+        cluster.router().await.router.shutdown().await;
+    }
+    drop(stop);
+    eventually("the last scrape ends", async || scraper.is_finished()).await;
+    scraper.join().unwrap();
 }
 
 #[tokio::test]

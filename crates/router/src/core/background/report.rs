@@ -221,7 +221,7 @@ pub(crate) async fn publish(admin: &Admin, store: &dyn Coordination) {
 /// It leaves out the tables that have moved to other routers.
 fn own_report(admin: &Admin) -> BackupsRecord {
     let name = admin.sessions.router().and_then(|id| {
-        let roster = admin.shared.share.roster.borrow();
+        let roster = admin.shared.share.roster();
         roster.address(id).map(|it| format!("router {it}"))
     });
     let mut report = admin.reports.lasting(name.as_deref().unwrap_or("a router"));

@@ -1,6 +1,7 @@
 //! This router's share of the background work: what it offers, and its copy of the [`Roster`].
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -35,7 +36,7 @@ const PATIENT_ROUNDS: u32 = 5;
 
 #[derive(Default)]
 pub(crate) struct Share {
-    pub(crate) roster: watch::Sender<Roster>,
+    roster: watch::Sender<Arc<Roster>>,
     /// The exports and imports that run on any router, with their titles.
     pub(crate) jobs: Mutex<BTreeMap<JobId, (String, Demand)>>,
     /// Notified when this router's abilities change.
@@ -74,6 +75,22 @@ pub(crate) struct Begun<'a> {
 }
 
 impl Share {
+    /// A snapshot, not a guard: a thread that borrows twice deadlocks if a change comes in between.
+    pub(crate) fn roster(&self) -> Arc<Roster> {
+        Arc::clone(&self.roster.borrow())
+    }
+
+    /// Signals changes. Its value is opaque: read the roster with [`Self::roster`].
+    pub(crate) fn roster_changes(&self) -> watch::Receiver<impl Send + Sync + use<>> {
+        self.roster.subscribe()
+    }
+
+    fn set_roster(&self, roster: Roster) {
+        let roster = Arc::new(roster);
+        self.roster
+            .send_if_modified(|known| std::mem::replace(known, roster) != *known);
+    }
+
     pub(crate) fn set_store_checked(&self, is_checked: bool) {
         if self.is_store_checked.swap(is_checked, Ordering::Relaxed) != is_checked {
             self.abilities_changed.notify_one();
@@ -96,13 +113,13 @@ impl Share {
     }
 
     fn address_of_owner(&self, demand: &Demand) -> Option<String> {
-        let roster = self.roster.borrow();
+        let roster = self.roster();
         roster.address(roster.owner(demand)?).map(str::to_owned)
     }
 
     /// Says where jobs run, and which routers disagree about a bucket.
     pub(super) fn notices(&self) -> Vec<String> {
-        let mut notices = self.roster.borrow().disagreements();
+        let mut notices = self.roster().disagreements();
         for (title, demand) in self.jobs.lock().values() {
             let address = self.address_of_owner(demand);
             notices.extend(address.map(|it| format!("{title} runs on router {it}.")));
@@ -140,7 +157,7 @@ pub(crate) fn of_schedule() -> Demand {
 
 /// The policy that most of the routers with one have.
 pub(crate) fn policy(admin: &Admin) -> BackupPolicy {
-    let roster = admin.shared.share.roster.borrow();
+    let roster = admin.shared.share.roster();
     let agreed = roster
         .agreed
         .get(POLICY)
@@ -165,7 +182,7 @@ fn bucket(name: &str) -> String {
 
 pub(crate) fn anyone_has_bucket(admin: &Admin, name: &str) -> bool {
     admin.options.export_buckets.contains_key(name)
-        || admin.shared.share.roster.borrow().anyone_has(&bucket(name))
+        || admin.shared.share.roster().anyone_has(&bucket(name))
 }
 
 fn function(name: &str) -> String {
@@ -173,7 +190,7 @@ fn function(name: &str) -> String {
 }
 
 pub(crate) fn anyone_has_function(admin: &Admin, name: &str) -> bool {
-    let roster = admin.shared.share.roster.borrow();
+    let roster = admin.shared.share.roster();
     admin.function(name).is_some()
         || roster.anyone_has(&function(name))
         || roster.anyone_has(ALL_FUNCTIONS)
@@ -181,7 +198,7 @@ pub(crate) fn anyone_has_function(admin: &Admin, name: &str) -> bool {
 
 /// Whether a router has an address for this very name, not only an endpoint for all names.
 pub(crate) fn anyone_names_function(admin: &Admin, name: &str) -> bool {
-    let (own, roster) = (&admin.options.functions, admin.shared.share.roster.borrow());
+    let (own, roster) = (&admin.options.functions, admin.shared.share.roster());
     own.iter().flat_map(|it| it.names()).any(|it| it == name) || roster.anyone_has(&function(name))
 }
 
@@ -192,19 +209,14 @@ pub(crate) fn router_of_trigger(
     settings: &Settings,
 ) -> Option<RouterId> {
     let (own, destination) = (function(&settings.function), settings.destination());
-    admin
-        .shared
-        .share
-        .roster
-        .borrow()
-        .owner_of_trigger(uuid, |has| {
-            let has_destination = match &destination {
-                Some(Destination::Bucket(name)) => has(&bucket(name)),
-                Some(Destination::Function(name)) => has(&function(name)) || has(ALL_FUNCTIONS),
-                None => true,
-            };
-            (has(&own), has(&own) || has(ALL_FUNCTIONS), has_destination)
-        })
+    admin.shared.share.roster().owner_of_trigger(uuid, |has| {
+        let has_destination = match &destination {
+            Some(Destination::Bucket(name)) => has(&bucket(name)),
+            Some(Destination::Function(name)) => has(&function(name)) || has(ALL_FUNCTIONS),
+            None => true,
+        };
+        (has(&own), has(&own) || has(ALL_FUNCTIONS), has_destination)
+    })
 }
 
 /// What this router announces.
@@ -232,7 +244,7 @@ pub(crate) fn offer(admin: &Admin) -> RouterOffer {
     if works {
         abilities.insert(CHECKED_STORE.to_owned(), String::new());
     }
-    let works_for_any = share.roster.borrow().anyone_has(CHECKED_STORE);
+    let works_for_any = share.roster().anyone_has(CHECKED_STORE);
     let limit = options.timing.backups.round_every * PATIENT_ROUNDS;
     let now = Instant::now();
     let keeps = share.hold.lock().keeps(works, works_for_any, now, limit);
@@ -244,18 +256,18 @@ pub(crate) fn offer(admin: &Admin) -> RouterOffer {
 
 /// Whether this router owns the work.
 pub(crate) fn owns(admin: &Admin, demand: &Demand) -> bool {
-    let owner = admin.shared.share.roster.borrow().owner(demand);
+    let owner = admin.shared.share.roster().owner(demand);
     owner.is_some() && owner == admin.sessions.router()
 }
 
 pub(crate) fn is_controller(admin: &Admin) -> bool {
-    let controller = admin.shared.share.roster.borrow().controller;
+    let controller = admin.shared.share.roster().controller;
     controller.is_some() && controller == admin.sessions.router()
 }
 
 /// Reads the roster, until that succeeds.
 pub(crate) async fn refresh(admin: &Admin, store: &dyn Coordination) {
-    let (known, mut backoff) = (&admin.shared.share.roster, Backoff::new());
+    let (share, mut backoff) = (&admin.shared.share, Backoff::new());
     let mut roster = loop {
         match read(store).await {
             Ok(roster) => break roster,
@@ -264,11 +276,11 @@ pub(crate) async fn refresh(admin: &Admin, store: &dyn Coordination) {
         backoff.pause().await;
     };
     if mutant!(DeadRouterKeepsShare) {
-        for (id, router) in known.borrow().routers.clone() {
+        for (id, router) in share.roster().routers.clone() {
             roster.routers.entry(id).or_insert(router);
         }
     }
-    known.send_if_modified(|known| std::mem::replace(known, roster) != *known);
+    share.set_roster(roster);
 }
 
 async fn read(store: &dyn Coordination) -> Result<Roster, registry::Error> {

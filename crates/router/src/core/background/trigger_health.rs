@@ -54,7 +54,7 @@ impl TriggerReport {
 
 /// Notes which triggers no router runs.
 pub(crate) fn note_unowned(admin: &Admin) {
-    let roster = admin.shared.share.roster.borrow();
+    let roster = admin.shared.share.roster();
     for report in admin.reports.triggers.lock().values_mut() {
         let is_unowned = report.health.enabled && report.router(&roster).is_none();
         let since = || report.unowned_millis.unwrap_or_else(|| admin.now_millis());
@@ -63,7 +63,7 @@ pub(crate) fn note_unowned(admin: &Admin) {
 }
 
 pub(crate) fn all(admin: &Admin) -> Vec<TriggerHealth> {
-    let (roster, now_millis) = (admin.shared.share.roster.borrow(), admin.now_millis());
+    let (roster, now_millis) = (admin.shared.share.roster(), admin.now_millis());
     let health = |report: &TriggerReport| TriggerHealth {
         router: report.router(&roster).map(str::to_owned),
         lag: report.lag(now_millis),

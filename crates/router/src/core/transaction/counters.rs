@@ -35,10 +35,11 @@ impl Counters {
     }
 
     pub(crate) fn show(&self) -> Counts {
+        let cancelled = self.cancelled.lock().clone();
         Counts {
             started: self.started.load(Ordering::Relaxed),
             committed: self.committed.load(Ordering::Relaxed),
-            cancelled: self.cancelled.lock().clone(),
+            cancelled,
             recovered: self.recovered.load(Ordering::Relaxed),
         }
     }

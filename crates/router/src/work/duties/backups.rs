@@ -24,7 +24,7 @@ enum Duty {
 pub(super) async fn run(admin: &Admin) {
     let mut tasks = Duties::default();
     let mut changes = admin.directory.changes();
-    let mut roster = admin.shared.share.roster.subscribe();
+    let mut roster = admin.shared.share.roster_changes();
     loop {
         changes.borrow_and_update();
         roster.borrow_and_update();

@@ -48,7 +48,7 @@ type Known = BTreeMap<JobId, State>;
 
 /// Runs until it is dropped, which ends all tasks. `watch` covers the jobs.
 pub(super) async fn run(admin: &Admin, store: &dyn Coordination, watch: &mut Watch) {
-    let (mut roster, mut known) = (admin.shared.share.roster.subscribe(), Known::new());
+    let (mut roster, mut known) = (admin.shared.share.roster_changes(), Known::new());
     let mut change = Some(Change::Everything);
     let (mut tasks, turns) = (Duties::default(), Arc::new(Semaphore::new(TURNS)));
     let mut tables = admin.directory.changes();
