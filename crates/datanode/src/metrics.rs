@@ -117,6 +117,8 @@ impl MetricsSource {
         let (replicas, disk) =
             tokio::join!(timeout(PATIENCE, self.replicas()), timeout(PATIENCE, space));
         let behind = self.board.most_behind(self.clock.now().wall_millis);
+        let file_checks = self.board.damage.report.lock().clone();
+        let disk_use = self.disk_use.borrow().clone();
         Metrics {
             index_lag: Duration::from_millis(behind.map_or(0, |(_, lag)| lag)),
             expired_items: self.board.expired_items.load(Ordering::Relaxed),
@@ -124,14 +126,14 @@ impl MetricsSource {
             change_log_bytes: self.board.change_log_bytes.load(Ordering::Relaxed),
             vector_code_bytes: self.codes.used(),
             wrong_clock: self.board.wrong_clock.load(Ordering::Relaxed),
-            file_checks: self.board.damage.report.lock().clone(),
+            file_checks,
             replicas: replicas.ok().map(|replicas| ReplicaMetrics::of(&replicas)),
             quarantined: self.quarantined.count(),
             snapshots_sent: self.snapshots.sent.load(Ordering::Relaxed),
             snapshots_failed: self.snapshots.failed.load(Ordering::Relaxed),
             unknown_messages: self.unknown_messages.load(Ordering::Relaxed),
             disk: disk.ok().and_then(Result::ok).and_then(Result::ok),
-            disk_use: self.disk_use.borrow().clone(),
+            disk_use,
         }
     }
 }

@@ -147,10 +147,8 @@ pub(super) async fn follow(
     while health.wait_for(|it| it.ready).await.is_ok() {
         let current = source.borrow().clone();
         let replicas = current.workers.describe(None).await;
-        let (tables, quarantined) = (
-            current.tables.borrow().clone(),
-            current.quarantined.of(None),
-        );
+        let tables = current.tables.borrow().clone();
+        let quarantined = current.quarantined.of(None);
         let mut progress = progress(current.node, &tables, &replicas, |it| {
             quarantined.contains_key(&it)
         });

@@ -89,6 +89,9 @@ impl Service {
             millis => self.describe_undecided(led, millis.into()).await,
         };
         let protection = self.network.protection();
+        let disk = *self.disk.borrow();
+        let storage = self.disk_use.borrow().as_ref().map(DiskUse::encode);
+        let file_checks = self.readers.board().damage.report.lock().clone();
         DescribeResponse {
             tls: protection.tls,
             security_warnings: protection.warnings,
@@ -116,9 +119,9 @@ impl Service {
                 .map(|table| table.0)
                 .collect(),
             settings: self.tasks.settings.describe(table),
-            disk: *self.disk.borrow(),
-            storage: self.disk_use.borrow().as_ref().map(DiskUse::encode),
-            file_checks: Some(self.readers.board().damage.report.lock().clone()),
+            disk,
+            storage,
+            file_checks: Some(file_checks),
             leader_count,
             items: replicas.iter().map(|replica| replica.items).sum(),
             bytes: replicas.iter().map(|replica| replica.bytes).sum(),
