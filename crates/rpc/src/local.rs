@@ -77,6 +77,9 @@ pub struct Offer(LocalNodes, NodeId);
 
 impl Drop for Offer {
     fn drop(&mut self) {
-        self.0.0.send_modify(|nodes| drop(nodes.remove(&self.1)));
+        // This may be the last reference to the node, whose end takes locks of its own.
+        let mut node = None;
+        self.0.0.send_modify(|nodes| node = nodes.remove(&self.1));
+        drop(node);
     }
 }
