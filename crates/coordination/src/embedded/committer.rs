@@ -304,9 +304,8 @@ fn refuse_all(requests: &Receiver<Request>, shared: &Shared) {
 impl Shared {
     /// The error that a failed store returns.
     fn unavailable(&self) -> Error {
-        Error::Unavailable {
-            reason: self.failure.read().clone().unwrap_or_default(),
-        }
+        let reason = self.failure.read().clone().unwrap_or_default();
+        Error::Unavailable { reason }
     }
 
     /// Fails if the store has failed.

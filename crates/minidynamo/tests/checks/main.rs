@@ -1,4 +1,4 @@
-//! Checks that need no ZooKeeper: the command line, the documents, and the crates' dependencies.
+//! Checks that need no ZooKeeper: the command line, the documents, and rules for the source.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod cli_binary;
@@ -6,4 +6,5 @@ mod cli_transactions;
 mod dependencies;
 mod documents;
 mod limits;
+mod locks;
 mod references;
