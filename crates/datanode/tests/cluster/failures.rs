@@ -113,6 +113,8 @@ pub(crate) struct Unreliable {
     pub(crate) is_full: Arc<AtomicBool>,
     /// Errors to return first when the store is opened.
     refusals: Arc<Mutex<VecDeque<StoreError>>>,
+    /// The opening of the store waits while a test holds this.
+    gate: Arc<tokio::sync::Mutex<()>>,
     /// Like the real store, it can't be opened while anything still holds it.
     opened: Arc<Mutex<Weak<MemoryStore>>>,
 }
@@ -135,6 +137,7 @@ impl Storage for Unreliable {
     }
 
     fn open_store(&self, dir: &Path) -> Result<Arc<dyn StateStore>, StoreError> {
+        drop(self.gate.blocking_lock());
         if let Some(refusal) = self.refusals.lock().pop_front() {
             return Err(refusal);
         }
@@ -182,13 +185,13 @@ async fn a_node_whose_store_fails_starts_itself_again_and_has_lost_nothing() {
         matches!(written, Ok(Response::Applied { .. })),
         "{written:?}"
     );
+    let gate = storage.gate.lock().await;
     storage.store.fail_next_persist("injected");
-    // The store is only persisted again after a write. Its failure may come before the answer.
-    let _ = cluster.operate(node, shard, put("bob", "boole")).await;
-    let failing = health.wait_for(|health| !health.ready);
-    let failing = tokio::time::timeout(SOON, failing).await.unwrap().unwrap();
-    assert!(failing.reason.contains("injected"), "{}", failing.reason);
-    drop(failing);
+    // The store is only persisted after a change. A client could find the node down already.
+    cluster.register_table("more", 1, &[node]).await;
+    let failing = health.wait_for(|health| !health.ready && health.reason.contains("injected"));
+    drop(tokio::time::timeout(SOON, failing).await.unwrap().unwrap());
+    drop(gate);
     let ready = health.wait_for(|health| health.ready);
     drop(tokio::time::timeout(SOON, ready).await.unwrap().unwrap());
 
