@@ -200,8 +200,8 @@ async fn a_shut_down_router_is_gone_from_the_store_and_another_leads() {
 #[tokio::test(flavor = "multi_thread")]
 async fn scrapes_of_the_metrics_never_deadlock_with_routers_that_come_and_go() {
     let cluster = Cluster::start(0).await;
-    let scraped = cluster.router().await;
-    let (metrics, trouble) = (scraped.router.metrics(), scraped.router.trouble());
+    let watched = cluster.router().await;
+    let (metrics, trouble) = (watched.router.metrics(), watched.router.trouble());
     let (stop, stopped) = std::sync::mpsc::channel::<()>();
     let scraper = std::thread::spawn(move || {
         while stopped.try_recv() == Err(TryRecvError::Empty) {
