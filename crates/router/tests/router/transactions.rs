@@ -508,6 +508,30 @@ async fn a_repeated_transaction_is_not_called_cancelled_unless_a_shard_has_answe
 }
 
 #[tokio::test]
+async fn the_outcome_of_a_token_stays_unknown_if_the_next_attempt_cannot_begin() {
+    let stage = stage().await;
+    let way = Flaky::new(&stage.cluster.store);
+    let other = Client::start(hurried(stage.cluster.options_through(&way))).await;
+    let items = || vec![item(0, "x"), item(1, "x")];
+    let first = transact_with(&stage.client, items(), "token", DEADLINE).await;
+    first.unwrap();
+    stage.at_rest().await;
+    stage
+        .cluster
+        .relay
+        .rule(move |_, operation| match operation {
+            Operation::Command(command) if prepares(command) => Fate::Hold,
+            Operation::Command(command) if decides(command) => {
+                way.cut();
+                Fate::Pass
+            }
+            _ => Fate::Pass,
+        });
+    let second = transact_with(&other, items(), "token", millis(4000)).await;
+    assert_eq!(reason(second), Reason::OutcomeUnknown);
+}
+
+#[tokio::test]
 async fn a_router_that_is_paused_while_it_waits_for_a_token_does_not_call_the_request_invalid() {
     let stage = stage().await;
     let mut options = hurried(stage.cluster.options());

@@ -131,7 +131,7 @@ pub(crate) async fn write(
                 return Err(WriteFailure { error, rejected });
             }
             TransactionResult::Moved => last_failure = Some(split_too_late(token).into()),
-            TransactionResult::NotBegun(error) => return Err(error.into()),
+            TransactionResult::NotBegun(error) => return Err(not_begun(error, last_failure)),
             TransactionResult::TokenUsed(TokenUse::Committed(first)) => {
                 let latest = transactions.plan("items", &keys, deadline).await?;
                 let is_applied = transactions.apply_committed(first, &latest, deadline);
@@ -187,8 +187,10 @@ async fn attempt(
     work: Work,
 ) -> Result<Option<TransactionResult>, Error> {
     let [group] = &work.plan.groups[..] else {
-        let session = transactions.sessions.connected()?;
-        return Ok(Some(transactions.coordinate(&session, work).await));
+        return Ok(Some(match transactions.sessions.connected() {
+            Ok(session) => transactions.coordinate(&session, work).await,
+            Err(error) => TransactionResult::NotBegun(error),
+        }));
     };
     let deadline = work.deadline;
     match transactions
@@ -199,6 +201,12 @@ async fn attempt(
         OneShard::PlanAgain if Instant::now() < deadline => Ok(None),
         OneShard::PlanAgain => Err(Error::new(Reason::TableNotFound, "the table was deleted")),
     }
+}
+
+/// An attempt that has not begun removes no doubt that an earlier one has left about the token.
+fn not_begun(error: Error, last_failure: Option<WriteFailure>) -> WriteFailure {
+    let doubt = last_failure.filter(|it| it.error.reason == Reason::OutcomeUnknown);
+    doubt.unwrap_or_else(|| error.into())
 }
 
 /// The error if no time is left for a new plan. Perhaps no shard has looked at the token.
