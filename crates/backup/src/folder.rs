@@ -8,8 +8,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use environment::Scheduler;
 use items::KeySchema;
+use locks::Mutex;
 use model::{ArchiveId, Key, Timestamp};
-use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 
 use crate::changes::Layout;

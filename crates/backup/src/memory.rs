@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use parking_lot::Mutex;
+use locks::Mutex;
 
 use crate::{Entry, Store, StoreError};
 

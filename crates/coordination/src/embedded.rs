@@ -30,7 +30,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc;
 
-use parking_lot::{Mutex, RwLock};
+use locks::{Mutex, RwLock};
 
 use self::committer::{Committer, Core, Files, Shared};
 use self::journal::{Journal, unavailable};

@@ -36,9 +36,9 @@ use async_trait::async_trait;
 use futures::StreamExt as _;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
+use locks::{Mutex, watch};
 use model::limits::MAX_ZNODE_BYTES;
-use parking_lot::Mutex;
-use tokio::sync::{Notify, oneshot, watch};
+use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, sleep_until};
 
 use self::pace::Pace;

@@ -51,7 +51,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use locks::Mutex;
 
 pub use self::faults::Faults;
 pub use self::model::EnsembleOptions;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::try_join_all;
+use locks::watch;
 use model::limits::MAX_ZNODE_BYTES;
-use tokio::sync::watch;
 
 use crate::{Error, Watch, path};
 

@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 use std::mem;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use locks::Mutex;
 use tokio::sync::Notify;
 
 use crate::Error;

@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use api::v1::FileChecks;
+use locks::{Mutex, watch};
 use model::ShardId;
-use parking_lot::Mutex;
 use storage::meta::Mismatch;
 use storage::state::{Finding, Soundness};
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 
 use crate::operation::ShardResult;
 

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
+use locks::watch;
 use storage::Fault;
 use storage::state::StoreError;
-use tokio::sync::watch;
 
 /// Why a node can't continue.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use api::v1::FileChecks;
 use environment::{Clock, Offload};
+use locks::watch;
 use model::NodeId;
 use raft::Role;
 use storage::disk::Space;
-use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::device::Storage;

@@ -43,11 +43,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use environment::{Offload, Panicked};
+use locks::watch;
 use model::{NodeId, ShardId};
 use storage::Fault;
 use storage::log::{Log, LogOptions};
 use storage::state::{StateStore, StoreError};
-use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 

@@ -174,7 +174,7 @@ pub enum Shortcut {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use parking_lot::Mutex;
+    use locks::Mutex;
 
     /// Collects answers for tests. The numbers in the second field are the ids of cancelled
     /// operations.

@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use api::internal::PeerFrame;
 use environment::{Arrived, Network, Scheduler};
+use locks::Mutex;
 use model::{NodeId, ShardId};
-use parking_lot::Mutex;
 use rpc::local::LocalNodes;
 use rpc::recipient::is_misdirected;
 use rpc::{Client, Timing, client_for};

@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 
 use api::internal::QuarantinedReplica;
+use locks::RwLock;
 use model::{CollectTree as _, ShardId, TableId};
-use parking_lot::RwLock;
 use storage::keys::Derived;
 use storage::meta::{ReplicaRecord, SettingsRecord, ShardMeta};
 use storage::snapshot::load_meta;

@@ -11,11 +11,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use api::{Error, Reason};
+use locks::{Mutex, RwLock};
 use model::{
     CollectTree as _, Consistency, IndexSource, Key, NodeId, Read, Refusal, Response, ShardId,
     Undecided, limits,
 };
-use parking_lot::{Mutex, RwLock};
 use raft::Index;
 use storage::Fault;
 

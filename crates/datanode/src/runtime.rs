@@ -46,8 +46,8 @@ use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 
 use environment::{Environment, Running, Stage};
+use locks::Mutex;
 use model::NodeId;
-use parking_lot::Mutex;
 use storage::log::{Log, Record};
 use storage::state::StateStore;
 

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use api::{Error, Reason};
 use environment::Offload;
+use locks::Mutex;
 use model::{NodeId, Search, ShardId};
-use parking_lot::Mutex;
 use shard::{CodeMemory, ReadError, Searcher, Searching, StateMachine, Ticket};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;

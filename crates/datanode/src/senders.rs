@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use api::internal;
+use locks::Mutex;
 use model::NodeId;
-use parking_lot::Mutex;
 use raft::{ReplicaId, Term, Voucher};
 
 /// See the [module](self).

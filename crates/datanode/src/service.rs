@@ -23,10 +23,10 @@ use api::internal::{
 };
 use environment::{Arrived, Clock, Demand, Network, Offload, Scheduler};
 use futures::{Stream, StreamExt};
+use locks::watch;
 use model::{CollectTree as _, NodeId, TableId};
 use rpc::local::{Answers, LocalNode, Operations};
 use storage::state::StateStore;
-use tokio::sync::watch;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::admission::Admission;

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api::internal::KeptSettings;
+use locks::Mutex;
 use model::{CollectTree as _, Table, TableId, TableSettings, codec};
-use parking_lot::Mutex;
 use storage::meta::SettingsRecord;
 
 /// The settings of each table that has a record.

@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 
 use api::internal::Extent;
+use locks::{Mutex, RwLock, watch};
 use model::split::is_within;
 use model::{Cut, Fate, HashRange, NodeId, ShardId, Table};
-use parking_lot::{Mutex, RwLock};
 use shard::Halving;
 use storage::meta::ReplicaRecord;
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::upkeep::Tables;

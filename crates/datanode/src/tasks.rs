@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use locks::Mutex;
 use model::{ShardId, TableId};
-use parking_lot::Mutex;
 use raft::{Index, ReplicaId, Term};
 use tokio::sync::{mpsc, oneshot};
 

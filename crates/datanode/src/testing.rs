@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use environment::{Clock, Now};
-use parking_lot::Mutex;
+use locks::Mutex;
 use storage::keys::KeyRange;
 use storage::state::{
     Batch, Finding, MemoryStore, Soundness, StateStore, StateView, StoreError, StoreStats,

@@ -12,7 +12,7 @@
 use std::panic::AssertUnwindSafe;
 
 use futures::FutureExt as _;
-use tokio::sync::watch;
+use locks::watch;
 
 /// Supervises one such task.
 pub struct Vital {

@@ -9,8 +9,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use api::internal::{OperationBatch, OperationResult, PeerFrame};
+use locks::watch;
 use model::NodeId;
-use tokio::sync::watch;
 
 /// Gets the answers of a stream, on any thread. It must not block.
 pub type Answers = Box<dyn Fn(OperationResult) + Send + Sync>;

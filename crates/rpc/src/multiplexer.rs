@@ -37,8 +37,8 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use futures::Stream;
+use locks::{Mutex, MutexGuard};
 use model::limits::{MAX_ENTRY_BYTES, MAX_ENTRY_COMMANDS};
-use parking_lot::{Mutex, MutexGuard};
 use rustc_hash::FxHashMap;
 use tokio::sync::oneshot;
 use tokio::time::Instant;

@@ -6,9 +6,8 @@ use std::time::Duration;
 use api::internal::Operation;
 use arc_swap::ArcSwap;
 use environment::{Memory, Network};
+use locks::{Mutex, watch};
 use model::NodeId;
-use parking_lot::Mutex;
-use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::Status;
 

@@ -12,8 +12,8 @@ use std::task::{Context, Poll};
 
 use futures::future::BoxFuture;
 use http_body_util::BodyExt as _;
+use locks::Mutex;
 use model::NodeId;
-use parking_lot::Mutex;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};

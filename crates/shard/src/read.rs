@@ -33,11 +33,11 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use locks::Mutex;
 use model::{
     Action, Content, Item, ItemState, Key, Lsn, ShardId, TransactionId, Undecided, VersionedValue,
     limits,
 };
-use parking_lot::Mutex;
 use storage::keys;
 use storage::meta::{PreparedRecord, ShardMeta};
 use storage::snapshot::current_generation;

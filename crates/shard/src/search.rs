@@ -26,8 +26,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use items::{EncodedItem, KeyAttribute, View};
+use locks::{Mutex, RwLock};
 use model::{Distance, Item, Search, ShardId};
-use parking_lot::{Mutex, RwLock};
 use storage::keys::{self, KeyRange};
 use storage::snapshot::current_generation;
 use storage::state::{Scan, StateStore};

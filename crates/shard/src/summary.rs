@@ -29,8 +29,8 @@
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 
+use locks::{Mutex, MutexGuard};
 use model::{Item, Lsn, Timestamp, TransactionId};
-use parking_lot::{Mutex, MutexGuard};
 use quick_cache::unsync::{Cache, DefaultLifecycle};
 use quick_cache::{DefaultHashBuilder, OptionsBuilder, UnitWeighter};
 use storage::keys;

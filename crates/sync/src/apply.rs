@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use parking_lot::Mutex;
+use locks::Mutex;
 use tokio::time::{sleep, timeout};
 
 use crate::Error;

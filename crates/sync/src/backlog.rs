@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use locks::Mutex;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 

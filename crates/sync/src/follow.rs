@@ -5,7 +5,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use locks::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 

@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use environment::{Clock, Now};
-use parking_lot::Mutex;
+use locks::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::Error;

@@ -26,7 +26,7 @@ pub(crate) struct Handshakes {
     /// Held between two rounds.
     entrance: tokio::sync::Mutex<()>,
     /// The computing time of this round so far.
-    spent: parking_lot::Mutex<Duration>,
+    spent: locks::Mutex<Duration>,
 }
 
 impl Handshakes {

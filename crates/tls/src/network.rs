@@ -10,7 +10,7 @@ use std::time::Duration;
 use environment::{Connection, Incoming, Listen, Network, Protection, Socket, Stream};
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, Stream as _};
-use parking_lot::Mutex;
+use locks::Mutex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsAcceptor;

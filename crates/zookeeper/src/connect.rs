@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use coordination::tree::Node;
 use coordination::{Error, path};
-use parking_lot::Mutex;
+use locks::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 use zookeeper_client as zk;
 

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use locks::Mutex;
 
 /// The time of the fastest read on the present connection. Clones share it.
 #[derive(Clone, Default)]

@@ -35,8 +35,7 @@ use coordination::{
     path,
 };
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
-use parking_lot::Mutex;
-use tokio::sync::watch;
+use locks::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 use zookeeper_client as zk;
 

@@ -12,7 +12,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use coordination::Server;
-use parking_lot::Mutex;
+use locks::Mutex;
 use rustls::{ClientConnection, StreamOwned};
 use tracing::{info, warn};
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use coordination::SessionState;
-use tokio::sync::watch;
+use locks::watch;
 use tokio::time::{Instant, timeout_at};
 use zookeeper_client as zk;
 

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use backup::{Entry, MemoryStore, Store, StoreError};
 use bytes::Bytes;
 use futures::FutureExt as _;
-use parking_lot::Mutex;
+use locks::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 

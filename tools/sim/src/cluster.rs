@@ -19,8 +19,8 @@ use coordination::simulated::Ensemble;
 use coordination::{Connect, tree};
 use datanode::Tuning;
 use environment::Environment;
+use locks::Mutex;
 use model::{NodeId, ShardId, Table, TableState, split};
-use parking_lot::Mutex;
 use storage::disk::SimDisk;
 
 use self::settings::{bounds, log_options, timing, tuning};

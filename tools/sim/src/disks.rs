@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::{Arc, Weak};
 
 use datanode::{Lock, Place, Storage};
+use locks::Mutex;
 use model::{Progress, ShardId, codec};
-use parking_lot::Mutex;
 use shard::Lineage;
 use storage::disk::{Disk, SimDisk, Space};
 use storage::keys::{self, Derived};

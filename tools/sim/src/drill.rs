@@ -31,7 +31,7 @@ use std::time::Duration;
 
 use client::Client;
 use environment::Environment;
-use parking_lot::Mutex;
+use locks::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 pub(crate) use self::function::Collector;

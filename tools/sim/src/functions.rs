@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use parking_lot::Mutex;
+use locks::Mutex;
 use router::{Function, Functions};
 use serde_json::{Value, json};
 use triggers::Outcome;

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use environment::{Environment, Limits, Offload, Scheduler};
-use parking_lot::Mutex;
+use locks::Mutex;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Notify;
 

@@ -63,8 +63,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use datanode::worker::{Outputs, Worker};
+use locks::Mutex;
 use model::{NodeId, ShardId, Table, TableId};
-use parking_lot::Mutex;
 use storage::disk::SimDisk;
 use storage::state::MemoryStore;
 

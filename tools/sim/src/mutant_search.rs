@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use catalogue::{CaughtBy, Entry};
-use parking_lot::Mutex;
+use locks::Mutex;
 use sim::scenario;
 
 use crate::{Arguments, runner};

@@ -32,7 +32,7 @@ use std::sync::Arc;
 use std::task::Waker;
 
 use environment::Socket;
-use parking_lot::Mutex;
+use locks::Mutex;
 
 use self::connect::Connecting;
 use self::pipe::Pipe;

@@ -8,8 +8,8 @@ use std::sync::{Arc, Weak};
 use datanode::operation::{Reply, ReplySink, Request, ShardResult};
 use datanode::wire::PeerMessage;
 use datanode::worker::{ApplyJob, Input, Outputs, Worker};
+use locks::Mutex;
 use model::{Command, NodeId, Operation, Refusal, Response, ShardId, Upkeep};
-use parking_lot::Mutex;
 
 use crate::disks::NodeDisks;
 use crate::invariants::{Invariants, Turn};

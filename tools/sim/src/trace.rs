@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use locks::Mutex;
 
 /// Clones share the same trace.
 #[derive(Debug, Clone, Default)]

@@ -36,7 +36,7 @@ use client::{Client, Consistency, Error, Item, Reason};
 use environment::Environment;
 use history::durable::FinalState;
 use history::{Call, Condition, History, Outcome, Recorder, Refusal, Response, Token};
-use parking_lot::Mutex;
+use locks::Mutex;
 
 pub use self::backups::{BANK, Backups, Focus, SHARDS as BACKUP_SHARDS, Users as BackupUsers};
 pub use self::bank::account;

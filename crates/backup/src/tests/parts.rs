@@ -1,7 +1,7 @@
 //! Restores whose parts load at the same time.
 
+use locks::Mutex;
 use model::HashRange;
-use parking_lot::Mutex;
 
 use super::*;
 

@@ -21,8 +21,8 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender};
 use std::thread::JoinHandle;
 
-use parking_lot::{Mutex, RwLock};
-use tokio::sync::{oneshot, watch};
+use locks::{Mutex, RwLock, watch};
+use tokio::sync::oneshot;
 
 use super::journal::Journal;
 use super::snapshot;

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use tokio::sync::{oneshot, watch};
+use locks::watch;
+use tokio::sync::oneshot;
 
 use super::committer::{Core, Registration, Request};
 use crate::store::validate_multi;

@@ -21,8 +21,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use locks::watch;
 use model::RouterId;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::{Duration, sleep};
 

@@ -5,7 +5,7 @@ use std::future::Future;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use tokio::sync::watch;
+use locks::watch;
 use tokio::time::{Duration, Instant, sleep, timeout_at};
 
 use super::Ensemble;

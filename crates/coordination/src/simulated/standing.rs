@@ -1,6 +1,7 @@
 //! The state of a session, for its client and all subscribers.
 
-use tokio::sync::{Notify, watch};
+use locks::watch;
+use tokio::sync::Notify;
 
 use crate::SessionState;
 

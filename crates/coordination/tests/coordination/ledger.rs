@@ -18,8 +18,9 @@ use coordination::{
     SharedCoordination, Watch, Znode,
 };
 use futures::future::join_all;
+use locks::watch;
 use model::{Decision, Key, Participant, RouterId, TableId, Timestamp, TransactionId};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::Semaphore;
 use tokio::time::sleep;
 use zookeeper::testing::SharedServer;
 use zookeeper::{ConnectOptions, ZooKeeper};

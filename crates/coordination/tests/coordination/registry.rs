@@ -17,8 +17,8 @@ use coordination::registry::{
 use coordination::tree::Node;
 use coordination::{Coordination, CreateMode, SessionState, SharedCoordination};
 use futures::future::join_all;
+use locks::watch;
 use model::{NodeId, RouterId, Table, TableId, TableState};
-use tokio::sync::watch;
 use tokio::time::timeout;
 use zookeeper::testing::{Proxy, SharedServer, ZooKeeperServer, eventually};
 use zookeeper::{ConnectOptions, ZooKeeper};

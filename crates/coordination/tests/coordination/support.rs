@@ -10,7 +10,7 @@ use coordination::registry;
 use coordination::{
     Coordination, Error, MultiOp, MultiOpResult, SessionState, SharedCoordination, Watch, Znode,
 };
-use tokio::sync::watch;
+use locks::watch;
 
 /// The fate of one write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,10 +1,10 @@
 use api::Reason;
 use bytes::Bytes;
 use environment::SystemClock;
+use locks::Mutex;
 use model::{
     Action, Command, Condition, Consistency, Key, RequestId, TableId, VersionedValue, Write,
 };
-use parking_lot::Mutex;
 use shard::testing::{self, ColdStore, entry, transfer};
 use storage::meta::{CheckRecord, Mismatch};
 use storage::state::MemoryStore;

@@ -9,11 +9,12 @@ use std::sync::atomic::AtomicBool;
 
 use coordination::records::{LiveNodeRecord, MemberRecord};
 use environment::{Incoming, Offload, Vital};
+use locks::watch;
 use model::{NodeId, ShardId};
 use storage::log::{Log, LogReader};
 use storage::state::StateStore;
 use tokio::runtime::Handle;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 
 use super::clock_check::ClockCheck;
 use super::data_dir::DataDir;
@@ -257,7 +258,7 @@ impl Common {
             clock: environment.clock.clone(),
             offload: environment.offload,
             scheduler: environment.scheduler.clone(),
-            clocks: parking_lot::Mutex::default(),
+            clocks: locks::Mutex::default(),
             comparing: tokio::sync::Mutex::default(),
             backfilling: tokio::sync::Semaphore::new(Links::BACKFILL_STEPS),
             limits: crate::upkeep::FeedLimits::default(),

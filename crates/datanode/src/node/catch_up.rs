@@ -18,8 +18,8 @@ use std::iter::successors;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use locks::watch;
 use model::{CollectTree as _, Fate, NodeId, ShardId};
-use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use crate::health::Health;

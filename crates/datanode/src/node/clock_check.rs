@@ -16,10 +16,10 @@ use std::time::Duration;
 
 use api::internal::DescribeRequest;
 use environment::{Clock, Now, join_all};
+use locks::watch;
 use model::limits::MAX_CLOCK_AHEAD_MILLIS;
 use model::{CollectTree as _, NodeId};
 use rpc::ConnectionPool;
-use tokio::sync::watch;
 
 use crate::replica_readers::ReplicaReaders;
 use crate::runtime::Workers;

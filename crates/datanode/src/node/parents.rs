@@ -11,9 +11,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::internal::DescribeRequest;
+use locks::watch;
 use model::split::{ancestors, is_within};
 use model::{CollectTree as _, NodeId, ShardId, Table, TableId};
-use tokio::sync::watch;
 
 use super::replicas::SharedReplicas;
 use crate::upkeep::Links;

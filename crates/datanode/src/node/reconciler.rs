@@ -21,10 +21,10 @@ use coordination::registry;
 use coordination::tree::Node;
 use coordination::{Change, Connect, Coordination, SharedCoordination, Watch};
 use environment::Network;
+use locks::{Mutex, watch};
 use model::{CollectTree as _, Level, NodeId, TableId};
-use parking_lot::Mutex;
 use storage::Fault;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::claim::Claim;

@@ -8,9 +8,8 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use environment::{Clock, Offload};
-use parking_lot::Mutex;
+use locks::{Mutex, watch};
 use storage::state::StateStore;
-use tokio::sync::watch;
 
 use crate::disk_use::{DiskUse, INTERVAL, Limit, LogActivity, Meter, Sample};
 

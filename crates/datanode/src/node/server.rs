@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use api::internal::data_node_server::DataNodeServer;
 use environment::{AnswerHttp1, Incoming, Memory, MessageLimits, Messages, Refusal};
+use locks::watch;
 use model::limits;
 use rpc::recipient::OnlyFor;
-use tokio::sync::watch;
 use tonic::service::interceptor::InterceptedService;
 
 use crate::service::Service;

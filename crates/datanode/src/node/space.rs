@@ -27,11 +27,11 @@ use std::time::Duration;
 use api::internal;
 use api::symptoms::{DISK_FULL, DISK_NEARLY_FULL};
 use environment::Offload;
+use locks::watch;
 use model::{CollectTree as _, ShardId};
 use storage::disk::{Disk, Space};
 use storage::log::LogReader;
 use storage::state::StateStore;
-use tokio::sync::watch;
 
 use crate::device::Storage;
 use crate::health::Health;

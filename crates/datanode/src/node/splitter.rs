@@ -13,12 +13,12 @@ use std::time::Duration;
 
 use api::internal::Disk;
 use environment::Priority;
+use locks::watch;
 use model::{Cut, ShardId};
 use shard::StateMachine;
 use storage::Fault;
 use storage::snapshot::FIRST_GENERATION;
 use storage::state::StateStore;
-use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use super::leftovers;

@@ -12,8 +12,8 @@ use std::task::{Context, Poll, Waker};
 use api::internal::{GroupMessage, PeerFrame, group_message::Body};
 use environment::{Arrived, Scheduler};
 use futures::Stream;
+use locks::Mutex;
 use model::limits;
-use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
@@ -158,7 +158,7 @@ impl Outbox {
     }
 }
 
-fn wake(mut state: parking_lot::MutexGuard<'_, State>) {
+fn wake(mut state: locks::MutexGuard<'_, State>) {
     // Without a waker, either the transport is busy and will ask by itself, or there is no stream.
     let wakers = [Lane::Express, Lane::Main].map(|lane| {
         let queue = state.queue(lane);

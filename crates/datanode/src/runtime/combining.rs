@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use environment::{Stage, Step, Wait};
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use locks::{Condvar, Mutex, MutexGuard};
 
 use super::alarm::Alarm;
 use crate::failure::Failed;

@@ -5,7 +5,7 @@ use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use environment::{Clock, Scheduler, Stage, Step, Wait};
-use parking_lot::Mutex;
+use locks::Mutex;
 use tokio::sync::oneshot;
 
 use super::queue::{Gathered, Next, gather, next};

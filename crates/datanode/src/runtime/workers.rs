@@ -1,8 +1,8 @@
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
+use locks::Mutex;
 use model::{ShardId, TableId};
-use parking_lot::Mutex;
 use shard::{Broken, StateMachine};
 use tokio::sync::oneshot;
 

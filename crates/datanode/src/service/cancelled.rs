@@ -8,8 +8,8 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use locks::Mutex;
 use model::limits::MAX_NODE_OPERATIONS;
-use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// See the [module](self).

@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use environment::Offload;
-use parking_lot::Mutex;
+use locks::Mutex;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
@@ -122,7 +122,7 @@ fn guarded(work: Work) {
 
 #[cfg(test)]
 mod tests {
-    use parking_lot::RwLock;
+    use locks::RwLock;
     use tokio::sync::mpsc;
 
     use super::*;

@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use api::internal::{SnapshotAnswer, SnapshotFrame, SnapshotStart, snapshot_frame::Kind};
 use environment::{Environment, Offload, Scheduler};
 use futures::{Stream, StreamExt};
+use locks::Mutex;
 use model::{NodeId, ShardId};
-use parking_lot::Mutex;
 use raft::{Index, ReplicaId, Term};
 use storage::snapshot::{
     SnapshotChunk, SnapshotError, SnapshotHeader, SnapshotSink, clean_generations,

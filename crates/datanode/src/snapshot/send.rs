@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use api::internal::{SnapshotFrame, SnapshotStart, snapshot_frame::Kind};
 use environment::{Environment, Offload, Scheduler};
+use locks::watch;
 use model::NodeId;
 use raft::Index;
 use storage::snapshot::{SnapshotError, SnapshotSource};
 use storage::state::StateStore;
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 

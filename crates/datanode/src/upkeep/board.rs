@@ -6,9 +6,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use coordination::Coordination;
+use locks::{Mutex, watch};
 use model::{CollectTree as _, Progress, ShardId, TableId};
-use parking_lot::Mutex;
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 
 use crate::damage::Damage;
 

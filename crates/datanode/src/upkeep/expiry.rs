@@ -19,9 +19,10 @@ use std::time::Duration;
 
 use environment::Priority;
 use futures::{StreamExt as _, stream};
+use locks::watch;
 use model::{Key, Upkeep};
 use shard::{Expiring, ReadHandle};
-use tokio::sync::{Mutex, Semaphore, watch};
+use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use self::pass::Pass;
@@ -73,7 +74,7 @@ struct Search<'a> {
     attribute: &'a str,
     /// A test's hooks delay the deletions by this time.
     delay: Duration,
-    pass: parking_lot::Mutex<Pass>,
+    pass: locks::Mutex<Pass>,
     /// The shard's LSN when the last search began, plus its deletions.
     known_lsn: u64,
 }
@@ -279,7 +280,7 @@ impl Searches {
             reader: &reader,
             attribute: &attribute,
             delay,
-            pass: parking_lot::Mutex::default(),
+            pass: locks::Mutex::default(),
             known_lsn: reader.last_lsn().0,
         };
         search.run().await

@@ -16,14 +16,13 @@ use std::time::Duration;
 
 use environment::{Priority, join_all};
 use items::{EncodedItem, Projection};
+use locks::{Mutex, watch};
 use model::{
     Backfill, Cause, Change, CollectTree as _, Cursor, Feed, Index, IndexWrite, NodeId, Response,
     Shard, ShardId, TableId, TableState, Upkeep, split,
 };
-use parking_lot::Mutex;
 use rpc::hooks::TestHooks;
 use shard::{Configured, IndexSum, ReadHandle};
-use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::board::wait_for_news;

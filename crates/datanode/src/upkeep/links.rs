@@ -10,11 +10,10 @@ use std::time::Duration;
 
 use api::internal::{self, DescribeRequest};
 use environment::{Clock, Offload, Scheduler, join_all};
+use locks::{Mutex, watch};
 use model::{Command, EncodedCommand, NodeId, Operation, ShardId, Table, TableId, Upkeep};
-use parking_lot::Mutex;
 use rpc::{Answer, ConnectionPool, Outcome};
 use shard::ReadError;
-use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
 pub(crate) use self::limits::Limits;

@@ -14,8 +14,8 @@ use coordination::{Connect, Coordination, Error};
 use datanode::{DataDirError, DataNodeService, Lock, Place, RealStorage, Storage};
 use environment::{Incoming, Listen, Network, Socket, Tcp};
 use futures::future::BoxFuture;
+use locks::Mutex;
 use model::{Consistency, Response};
-use parking_lot::Mutex;
 use storage::disk::{Disk, RealDisk, Space};
 use storage::state::{MemoryStore, StateStore, StoreError};
 

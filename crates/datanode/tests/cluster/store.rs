@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use coordination::tree::Node;
 use coordination::{ANY_VERSION, Connect, Error, SessionState, SharedCoordination};
+use locks::Mutex;
 use model::{Consistency, Response};
-use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use crate::support::{Cluster, TestTable, get, is_found, put};

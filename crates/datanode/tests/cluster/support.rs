@@ -18,11 +18,11 @@ use coordination::tree::Node;
 use coordination::{Connect, Coordination, CreateMode, MultiOp, SharedCoordination};
 use datanode::{DataNodeService, Health, Options};
 use items::{EncodedItem, Value};
+use locks::watch;
 use model::{
     Action, Command, Condition, Consistency, Key, KeyHash, NodeId, Operation, Read, RequestId,
     Response, ShardId, Table, TableId, TableState, Write,
 };
-use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
@@ -31,7 +31,7 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 pub(crate) struct Switch {
     store: Arc<Embedded>,
     closed: AtomicBool,
-    sessions: parking_lot::Mutex<Vec<SharedCoordination>>,
+    sessions: locks::Mutex<Vec<SharedCoordination>>,
 }
 
 #[async_trait::async_trait]
@@ -93,7 +93,7 @@ impl Cluster {
         cluster.switch = Some(Arc::new(Switch {
             store: cluster.coordination.clone(),
             closed: AtomicBool::new(false),
-            sessions: parking_lot::Mutex::default(),
+            sessions: locks::Mutex::default(),
         }));
         for number in 0..count {
             let mut options = cluster.options(number);

@@ -9,7 +9,7 @@ use std::io;
 use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use tokio::sync::watch;
+use locks::watch;
 
 type Found = io::Result<Vec<SocketAddr>>;
 type Answer = watch::Receiver<Option<Found>>;

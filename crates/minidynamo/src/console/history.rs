@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use parking_lot::Mutex;
+use locks::Mutex;
 use router::RequestMetrics;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};

@@ -251,7 +251,7 @@ mod tests {
             ("shutting down", Some(current), [503, 503]),
         ] {
             let reports = ready(reason);
-            if let Some((_, replicas)) = replicas.map(tokio::sync::watch::channel) {
+            if let Some((_, replicas)) = replicas.map(locks::watch::channel) {
                 reports.probes.catch_up.set(replicas).unwrap();
             }
             for (path, status) in [READY, CAUGHT_UP].into_iter().zip(expected) {

@@ -2,8 +2,8 @@
 
 use std::sync::{Mutex, OnceLock};
 
+use locks::watch;
 use serde::Serialize;
-use tokio::sync::watch;
 
 /// The answer of `/health/ready`, `/health/serving` and `/health/caught-up`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

@@ -178,7 +178,7 @@ impl Write for LogWriter {
 mod tests {
     use std::sync::mpsc::{SyncSender, sync_channel};
 
-    use parking_lot::Mutex;
+    use locks::Mutex;
 
     use super::*;
 

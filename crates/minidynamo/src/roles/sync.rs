@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use locks::Mutex;
 use sync::{Phase, Progress};
 use tokio_util::sync::CancellationToken;
 

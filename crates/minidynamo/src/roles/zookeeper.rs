@@ -19,11 +19,11 @@ use async_trait::async_trait;
 use coordination::records::{ClusterRecord, Record as _};
 use coordination::tree::Node;
 use coordination::{Connect, Error, Server, SessionState, SharedCoordination};
+use locks::watch;
 use model::ClusterId;
 use model::address::is_loopback;
 use tls::Files;
 use tokio::net::TcpStream;
-use tokio::sync::watch;
 use zookeeper::{ConnectOptions, ServerMonitor, Tls, TlsTexts};
 
 use super::security::Security;

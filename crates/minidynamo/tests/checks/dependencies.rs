@@ -1,7 +1,7 @@
 //! Checks the dependencies between the crates (ARCHITECTURE.md, "The crates").
 //!
-//! Each crate may only depend on the crates in its row. A new crate needs a new row, so that its
-//! place in the architecture is a deliberate decision.
+//! Each crate may only depend on the crates in its row, and on `locks`. A new crate needs a new row,
+//! so that its place in the architecture is a deliberate decision.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -99,6 +99,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ("api-codegen", &[], &["lsm-tree", "zookeeper-client"]),
     ("commit", &[], &[]),
     ("features", &[], &[]),
+    ("locks", &[], &[]),
     ("stint", &[], &["tokio"]),
     (
         "environment",
@@ -264,7 +265,7 @@ fn crates_depend_only_downwards() {
         for dependency in dependencies(manifest) {
             let ours = manifests.contains_key(&dependency);
             assert!(
-                !ours || allowed.contains(&dependency.as_str()),
+                !ours || dependency == "locks" || allowed.contains(&dependency.as_str()),
                 "`{name}` must not depend on `{dependency}`"
             );
             assert!(

@@ -103,7 +103,7 @@ async fn under_overload_only_clients_that_leave_are_throttled_and_their_writes_h
             let (mut add, count) = (add.clone(), searches.load(Ordering::Relaxed));
             add["ConditionExpression"] = vec!["NOT contains(v, :n)"; count].join(" AND ").into();
             let streams = join_all((0..200).map(|_| http.send("UpdateItem", &add, ""))).await;
-            let answered = tokio::sync::watch::Sender::new(0);
+            let answered = locks::watch::Sender::new(0);
             let is_throttled = async |(number, mut stream): (usize, tokio::net::TcpStream)| {
                 let (leaves, mut response) = (number % 4 != 0, String::new());
                 let (mut reader, mut writer) = stream.split();

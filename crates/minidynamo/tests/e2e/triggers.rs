@@ -10,7 +10,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response};
 use hyper_util::rt::TokioIo;
-use parking_lot::Mutex;
+use locks::Mutex;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 

@@ -20,8 +20,8 @@ pub(crate) mod slow;
 
 use std::sync::Arc;
 
+use locks::{Mutex, MutexGuard};
 use model::{KeyHash, TableId};
-use parking_lot::{Mutex, MutexGuard};
 use rustc_hash::FxHashMap;
 use tokio::time::Instant;
 

@@ -40,8 +40,8 @@ pub(crate) mod written;
 
 use api::{Error, Reason};
 use environment::Scheduler;
+use locks::Mutex;
 use model::{NodeId, ShardId};
-use parking_lot::Mutex;
 use rpc::ConnectionPool;
 use tokio::time::Instant;
 

@@ -41,9 +41,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use ::dynamodb::access::Right;
 use api::Error;
 use environment::Memory;
+use locks::watch;
 use model::{Consistency, Table, TableState};
 use rpc::ConnectionPool;
-use tokio::sync::watch;
 
 use self::call::Call;
 use self::items::RequestIds;

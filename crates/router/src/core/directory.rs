@@ -30,9 +30,9 @@ use std::sync::Arc;
 
 use api::{Error, Reason};
 use arc_swap::ArcSwap;
+use locks::{RwLock, watch};
 use model::{TableName, TableState};
-use parking_lot::RwLock;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 pub(crate) use routes::Routes;

@@ -1,4 +1,4 @@
-use tokio::sync::watch;
+use locks::watch;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Health {

@@ -18,8 +18,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use environment::Clock;
+use locks::Mutex;
 use model::{Key, KeyHash, Partition, TableId};
-use parking_lot::Mutex;
 
 /// How long a write is remembered. By default, a replica that is cut off from its leader answers
 /// for 3 s.

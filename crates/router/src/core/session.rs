@@ -5,8 +5,8 @@ use std::sync::{Arc, OnceLock};
 
 use api::Error;
 use coordination::{Coordination, Joined, SessionState};
+use locks::watch;
 use model::{ClusterId, RouterId};
-use tokio::sync::watch;
 
 use crate::core::directory::unavailable;
 

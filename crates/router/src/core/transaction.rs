@@ -58,8 +58,8 @@ pub(crate) mod write;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use locks::Mutex;
 use model::TransactionId;
-use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use txn::Clock;
 

@@ -8,12 +8,11 @@ use ::triggers::Outcome;
 use api::v1::DynamodbRequest;
 use async_trait::async_trait;
 use bytes::Bytes;
-use parking_lot::Mutex;
+use locks::{Mutex, watch};
 use router::{ControlSettings, Controls, DynamoDb, Function, Functions, RouterService};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::sync::watch;
 
 use crate::support::cluster::Cluster;
 use crate::support::{eventually, now_millis};

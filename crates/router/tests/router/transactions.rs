@@ -544,7 +544,7 @@ async fn a_router_that_is_paused_while_it_waits_for_a_token_does_not_call_the_re
     let items = || vec![item(0, "x"), item(1, "x")];
     let first = transact_with(&stage.client, items(), "token", millis(2000)).await;
     assert_eq!(reason(first), Reason::OutcomeUnknown);
-    let attempts = std::sync::Arc::new(parking_lot::Mutex::new(std::collections::BTreeSet::new()));
+    let attempts = std::sync::Arc::new(locks::Mutex::new(std::collections::BTreeSet::new()));
     let seen = std::sync::Arc::clone(&attempts);
     stage.cluster.relay.rule(move |_, operation| {
         let Operation::Command(command) = operation else {

@@ -10,10 +10,9 @@ use backup::Store as _;
 use bytes::Bytes;
 use datanode::Tuning;
 use futures::future::join_all;
-use parking_lot::Mutex;
+use locks::{Mutex, watch};
 use router::{Function, Functions, Options, TriggerHealth};
 use serde_json::{Value, json};
-use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::support::cluster::{Client, Cluster};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use locks::Mutex;
 
 /// The memory of a noted key besides its bytes.
 const KEY_OVERHEAD: usize = 64;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use locks::Mutex;
 use storage::keys::KeyRange;
 use storage::state::{
     Batch, Finding, Scan, Soundness, StateStore, StateView, StoreError, StoreStats,

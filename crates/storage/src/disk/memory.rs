@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use parking_lot::{Mutex, RwLock};
+use locks::{Mutex, RwLock};
 
 use super::{Disk, DiskFile, Space};
 

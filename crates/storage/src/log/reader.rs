@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use locks::RwLock;
 use model::ShardId;
-use parking_lot::RwLock;
 
 use super::group::{Extent, Group, Place};
 use super::index::Index;

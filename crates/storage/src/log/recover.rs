@@ -19,8 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
+use locks::RwLock;
 use model::ShardId;
-use parking_lot::RwLock;
 
 use super::batch::{Builder, SECTOR};
 use super::files::{Active, Files};

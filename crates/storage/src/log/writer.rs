@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::ops::DerefMut;
 use std::sync::Arc;
 
+use locks::RwLock;
 use model::ShardId;
-use parking_lot::RwLock;
 
 use super::admit::admit;
 use super::batch::{self, Builder, PAGE, SECTOR};

@@ -9,7 +9,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use parking_lot::RwLock;
+use locks::RwLock;
 
 use self::holes::Holes;
 use super::{Batch, Finding, Scan, Soundness, StateStore, StateView, StoreError, StoreStats};

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use environment::Offload;
-use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
+use locks::{MappedMutexGuard, Mutex, MutexGuard};
 use serde_json::{Value, json};
 use sync::{Context, Difference, Ended, Error, Options, Phase, Progress, Verdict, Watcher};
 use tempfile::TempDir;

@@ -9,8 +9,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use backup::{Ending, Folder, Repository, Target, Timeline};
 use environment::Offload;
+use locks::Mutex;
 use model::{ArchiveId, IndexWrite, LoadFrom, Timestamp};
-use parking_lot::Mutex;
 
 use super::journal::{Items, Place, SharedJournal, name};
 use super::{CUT, KEEPS_WRITES, RECOVERY_DAYS, RESTORABLE, Twin, Violation};

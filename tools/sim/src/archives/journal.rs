@@ -11,11 +11,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use datanode::worker::ApplyJob;
+use locks::{Mutex, MutexGuard};
 use model::{
     ArchiveId, Backups, Closed, Command, Key, LoadFrom, Loading, Response, ShardId, Table, TableId,
     Timestamp, TransactionId, Upkeep,
 };
-use parking_lot::{Mutex, MutexGuard};
 use raft::{Entry, EntryKind};
 use shard::CommandBatch;
 use storage::state::MemoryStore;

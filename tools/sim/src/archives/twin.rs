@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use backup::{Header, Repository, Store};
+use locks::Mutex;
 use model::{ArchiveId, RoundId, Timestamp};
-use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use super::{Calls, ONE_HISTORY, SharedJournal, Violation};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use parking_lot::Mutex;
+use locks::Mutex;
 use router::{Function, Functions};
 use serde_json::Value;
 use triggers::Outcome;

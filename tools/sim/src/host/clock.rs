@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use environment::{Clock, Now};
-use parking_lot::Mutex;
+use locks::Mutex;
 
 use crate::system::EPOCH_SECONDS;
 

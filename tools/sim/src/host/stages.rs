@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 
 use environment::{Running, Stage, Step, Threads, Wait};
-use parking_lot::Mutex;
+use locks::Mutex;
 
 use super::Speed;
 use crate::STEP_MICROS;

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use datanode::worker::ApplyJob;
+use locks::Mutex;
 use model::{Command, ShardId, TransactionId, Upkeep};
-use parking_lot::Mutex;
 use raft::EntryKind;
 use shard::CommandBatch;
 

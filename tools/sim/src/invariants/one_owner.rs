@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, btree_map};
 use std::sync::Arc;
 
 use datanode::worker::ApplyJob;
+use locks::Mutex;
 use model::{Command, Cut, Response, ShardId};
-use parking_lot::Mutex;
 use raft::{Entry, EntryKind};
 use shard::CommandBatch;
 use storage::keys::{self, Key};

@@ -17,8 +17,8 @@ use std::time::Duration;
 
 use client::Error;
 use futures::future::join_all;
+use locks::Mutex;
 use model::ArchiveId;
-use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 

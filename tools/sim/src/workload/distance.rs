@@ -12,8 +12,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::{Client, Consistency, Error, Scan, TransactItem};
 use futures::future::{join_all, try_join_all};
+use locks::Mutex;
 use model::{HashRange, ShardId};
-use parking_lot::Mutex;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 

@@ -14,7 +14,7 @@ use std::time::{Duration, SystemTime};
 
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
-use parking_lot::Mutex;
+use locks::Mutex;
 use sync::Fault;
 use tokio::time::Instant;
 

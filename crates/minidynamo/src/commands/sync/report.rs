@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
-use parking_lot::Mutex;
+use locks::Mutex;
 use serde_json::{Value, json};
 use sync::{Difference, Phase, Progress, Watcher};
 

@@ -7,7 +7,7 @@ use std::time::UNIX_EPOCH;
 
 use client::Client;
 use futures::future::join_all;
-use parking_lot::Mutex;
+use locks::Mutex;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 

@@ -18,9 +18,8 @@ use std::time::{Duration, Instant};
 use api::Reason;
 use api::v1::TableDescription;
 use futures::StreamExt;
+use locks::{Mutex, watch};
 use model::ShardId;
-use parking_lot::Mutex;
-use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::{Failure, Kv, Shards, eventually, now_and_then};

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use locks::Mutex;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 

@@ -16,7 +16,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use ::dynamodb::access::Requester;
-use parking_lot::{Condvar, Mutex};
+use locks::{Condvar, Mutex};
 use serde_json::{Value, json};
 
 /// The interval between two lines with the count of a repeated refusal.

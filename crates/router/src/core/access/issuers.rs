@@ -12,7 +12,7 @@ use std::time::Duration;
 use ::dynamodb::access::Issuer;
 use ::dynamodb::sts::{self, Code, Fault, KeySet, Location};
 use async_trait::async_trait;
-use parking_lot::Mutex;
+use locks::Mutex;
 use tokio::sync::{OwnedMutexGuard, Semaphore};
 use tokio::time::{Instant, timeout};
 

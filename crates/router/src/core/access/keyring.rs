@@ -15,8 +15,8 @@ use ::dynamodb::sts::Opened;
 use ::dynamodb::{Error, Exception};
 use arc_swap::ArcSwap;
 use coordination::records::KeysUsedRecord;
+use locks::Mutex;
 use model::CollectTree as _;
-use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use tokio::sync::Notify;
 

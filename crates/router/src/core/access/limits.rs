@@ -8,8 +8,8 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use ::dynamodb::units;
+use locks::Mutex;
 use model::{Action, Write};
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// Which of a key's two limits applies.

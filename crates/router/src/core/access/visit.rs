@@ -10,7 +10,7 @@ use ::dynamodb::access::{Principal, Requester, Right};
 use ::dynamodb::permission::{Allowed, Circumstances, Denial, Judge, Need};
 use api::{Error, Reason};
 use environment::{Applicant, Clock, Connection};
-use parking_lot::Mutex;
+use locks::Mutex;
 use tokio::time::Instant;
 
 use super::audit::{AuditLog, Entry, Outcome, cut};

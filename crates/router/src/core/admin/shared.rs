@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use locks::Mutex;
 use model::{RoundId, TableId, TableName};
-use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::core::background::share::Share;

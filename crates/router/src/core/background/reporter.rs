@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use coordination::records::{BackupsRecord, OversizedShard};
+use locks::Mutex;
 use model::TableId;
-use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::debug;
 

@@ -9,10 +9,10 @@ use ::triggers::{Destination, Settings};
 use coordination::records::RouterOffer;
 use coordination::tree::Node;
 use coordination::{Coordination, Watch, registry};
+use locks::{Mutex, watch};
 use model::job::{Job, JobId};
 use model::{CollectTree as _, LoadFrom, RouterId, Table, TableId};
-use parking_lot::Mutex;
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 use tokio::time::Instant;
 use tracing::debug;
 

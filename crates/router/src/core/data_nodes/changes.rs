@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use api::internal::{ChangeHint, WatchChangesRequest};
 use environment::Duties;
+use locks::{Mutex, watch};
 use model::{NodeId, TableId};
-use parking_lot::Mutex;
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 use tonic::Status;

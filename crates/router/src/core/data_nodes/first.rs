@@ -128,8 +128,8 @@ mod tests {
     use api::internal::PeerFrame;
     use api::{Error, Reason, convert};
     use environment::{Environment, Scheduler};
+    use locks::Mutex;
     use model::Command;
-    use parking_lot::Mutex;
     use rpc::ConnectionPool;
     use rpc::local::{Answers, LocalNode, LocalNodes, Operations};
 

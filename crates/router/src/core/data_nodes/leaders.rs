@@ -3,8 +3,8 @@
 //! This is only a hint. If it is wrong, the request takes one more hop, because every replica
 //! forwards requests to the leader.
 
+use locks::RwLock;
 use model::{NodeId, ShardId};
-use parking_lot::RwLock;
 use rustc_hash::FxHashMap;
 
 /// Number of partitions of the map, each with its own lock. A power of two.

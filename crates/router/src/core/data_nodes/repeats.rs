@@ -18,8 +18,8 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use locks::Mutex;
 use model::NodeId;
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::policy::{Kind, Owed};

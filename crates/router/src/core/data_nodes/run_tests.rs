@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use api::convert::result_message;
 use environment::{Environment, Scheduler};
 use futures::future::join_all;
+use locks::Mutex;
 use model::{Command, Consistency, IndexWrite, Key, Read, Upkeep};
-use parking_lot::Mutex;
 use rpc::ConnectionPool;
 use rpc::local::{Answers, LocalNode, LocalNodes, Operations};
 

@@ -9,9 +9,9 @@
 
 use std::time::Duration;
 
+use locks::Mutex;
 use model::ShardId;
 use model::limits::MAX_DATA_DEADLINE_MILLIS;
-use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 use tokio::time::Instant;
 

@@ -7,8 +7,8 @@ use ::dynamodb::units;
 use api::Error;
 use environment::Held;
 use items::EncodedItem;
+use locks::Mutex;
 use model::{Consistency, Hit, KeyHash, Operation, Read, Response, Search, TableId};
-use parking_lot::Mutex;
 
 use super::Database;
 use super::account::{Attempted, Effort, Pass, Subject, Used};

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use locks::Mutex;
 use model::{Shard, Table, TableId, split};
-use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use super::{Directory, TableEntry};

@@ -13,10 +13,10 @@ use coordination::registry::{
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use locks::Mutex;
 use model::{
     CollectTree as _, Decision, Participant, Timestamp, TransactionId, TransactionState, Undecided,
 };
-use parking_lot::Mutex;
 use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
 use tracing::{debug, error, info, warn};

@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use api::{Error, Reason};
 use futures::future::join_all;
+use locks::Mutex;
 use model::limits::{MAX_TOKEN_BYTES, TOKEN_MILLIS};
 use model::{Decision, Participant, Token, TransactionId, Write, codec};
-use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 use xxhash_rust::xxh3::xxh3_128;
 

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use coordination::records::EntryRecord;
 use coordination::registry::{self, decide_transaction};
+use locks::watch;
 use model::Decision;
-use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::debug;
 

@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use http::StatusCode;
-use parking_lot::Mutex;
+use locks::Mutex;
 use rpc::hooks::TestHooks;
 use serde_json::{Value, json};
 

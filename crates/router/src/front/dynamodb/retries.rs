@@ -23,8 +23,8 @@ use std::time::Duration;
 use ::dynamodb::access::Principal;
 use ::dynamodb::{Error, Exception};
 use http::HeaderName;
+use locks::Mutex;
 use model::{RequestId, limits};
-use parking_lot::Mutex;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 

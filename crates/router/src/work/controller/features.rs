@@ -27,11 +27,11 @@ use api::Error;
 use coordination::registry;
 use coordination::tree::Node;
 use futures::{StreamExt as _, stream};
+use locks::Mutex;
 use model::{
     CollectTree as _, Command, Consistency, Features, IndexFault, Progress, Schema, Table, TableId,
     TableState, Upkeep, limits,
 };
-use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 

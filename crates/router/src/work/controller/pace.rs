@@ -5,8 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use locks::watch;
 use model::TableState;
-use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use crate::core::directory::{Directory, Snapshot, TableEntry};

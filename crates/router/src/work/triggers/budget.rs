@@ -8,7 +8,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use parking_lot::Mutex;
+use locks::Mutex;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
 /// How many pages the router reads at a time.

@@ -4,8 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 
-use parking_lot::Mutex;
-use tokio::sync::watch;
+use locks::{Mutex, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::Triggers;

@@ -495,7 +495,7 @@ async fn no_time_is_offered_whose_changes_could_not_be_read() {
     let (things, _store) = Things::with_store(|_| {}).await;
     things.set_recovery(true).await;
     things.next_moment().await;
-    let rounds = Arc::new(parking_lot::Mutex::new(BTreeSet::new()));
+    let rounds = Arc::new(locks::Mutex::new(BTreeSet::new()));
     let seen = Arc::clone(&rounds);
     things.cluster.relay.rule(move |_, operation| {
         seen.lock().extend(closing_time(operation));
@@ -667,7 +667,7 @@ async fn an_archive_reads_a_shard_while_it_waits_for_another() {
         things.put(item).await;
     }
     // A read that waits is sent to further replicas. So concurrent ones alternate within a round.
-    let order = Arc::new(parking_lot::Mutex::new(Vec::new()));
+    let order = Arc::new(locks::Mutex::new(Vec::new()));
     let seen = Arc::clone(&order);
     relay.rule(move |shard, it| {
         if closing_time(it).is_some() {

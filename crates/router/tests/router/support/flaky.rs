@@ -9,8 +9,7 @@ use coordination::{
     Connect, Coordination, Error, MultiOp, MultiOpResult, Path, SessionState, Watch, WatchSender,
     Znode,
 };
-use parking_lot::Mutex;
-use tokio::sync::watch;
+use locks::{Mutex, watch};
 
 /// One process's connection to the store.
 #[derive(Clone)]

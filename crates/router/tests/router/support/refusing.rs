@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use async_trait::async_trait;
 use backup::{Entry, MemoryStore, Store, StoreError};
 use bytes::Bytes;
-use parking_lot::Mutex;
+use locks::Mutex;
 
 use super::{eventually, now_millis};
 

@@ -11,10 +11,10 @@ use api::internal::{self, OperationBatch, ResultBatch};
 use environment::{Incoming, Network, Socket, Tcp};
 use futures::future::BoxFuture;
 use futures::stream;
+use locks::{Mutex, watch};
 use model::{Command, Operation, ShardId, TableId};
-use parking_lot::Mutex;
 use tokio::io::{copy_bidirectional, duplex};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use parking_lot::WaitTimeoutResult;
+use locks::WaitTimeoutResult;
 
 use super::Shared;
 use super::error::Stop;

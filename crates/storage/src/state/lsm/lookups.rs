@@ -7,7 +7,7 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use bytes::Bytes;
-use parking_lot::{Condvar, Mutex};
+use locks::{Condvar, Mutex};
 
 use crate::state::{Activity, LOOKUP_BOUNDS_MICROS};
 

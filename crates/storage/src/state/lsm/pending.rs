@@ -21,7 +21,7 @@ use std::collections::btree_map::Entry;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
 use bytes::Bytes;
-use parking_lot::{RwLock, RwLockUpgradableReadGuard};
+use locks::{RwLock, RwLockUpgradableReadGuard};
 
 use super::Shared;
 use super::format::{MapKey, SeqNo};

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use parking_lot::RwLock;
+use locks::RwLock;
 
 use super::format::SeqNo;
 use super::version::Version;

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use parking_lot::{MutexGuard, RwLockUpgradableReadGuard};
+use locks::{MutexGuard, RwLockUpgradableReadGuard};
 
 use super::Shared;
 use super::debt::{Debt, LEAST_RATE, MOST_RUNS};

@@ -23,7 +23,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use http::StatusCode;
-use parking_lot::Mutex;
+use locks::Mutex;
 use rpc::hooks::TestHooks;
 use tokio::sync::MutexGuard;
 use tokio::time::timeout;

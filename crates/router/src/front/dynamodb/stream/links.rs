@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ::dynamodb::stream::{DescribeStream, LinkList, ListedLink};
+use locks::Mutex;
 use model::{Consistency, LinkId, Stream, TableId};
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{Call, Failure, OpenTable, Service, some_at_a_time};

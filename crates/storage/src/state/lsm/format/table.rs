@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Instant;
 
 use bytes::Bytes;
+use locks::Mutex;
 use lsm_tree::table::filter::standard_bloom::Builder as Bloom;
 use lsm_tree::table::{Block, DataBlock};
 use lsm_tree::{Cache, Checksum, CompressionType, DescriptorTable, InternalValue, ValueType};
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::blocks::{Blocks, Caches, Cursor, Reach};

@@ -6,10 +6,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use locks::{Mutex, watch};
 use model::{NodeId, ShardId};
-use parking_lot::Mutex;
 use rpc::hooks::{LastWrites, TestHooks};
-use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::super::Effect;

@@ -10,8 +10,8 @@ use ::dynamodb::units::{self, TRANSACTION, WriteEnd};
 use ::dynamodb::{Error, Exception, OperationName, Region, index};
 use api::Reason;
 use items::EncodedItem;
+use locks::Mutex;
 use model::{Action, Consistency, Image, RequestId, Response, Returns, Table, Write, Written};
-use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
