@@ -12,6 +12,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from . import stacks
+
 CLEANUP_SECONDS = 5
 
 
@@ -59,7 +61,7 @@ class Running:
         return False
 
     def result(self) -> Result | None:
-        """None while it runs. Stops it after its time, and kills what it leaves behind."""
+        """None while it runs. After its time, takes its stacks and stops it. Kills what it leaves behind."""
         seconds = time.monotonic() - self.begun
         has_ended, status, usage = os.wait4(self.process.pid, os.WNOHANG)
         if has_ended:
@@ -68,8 +70,9 @@ class Running:
             remark = f"\nGot signal {-code}.\n" if code < 0 else ""
             return Result(self.job.name, code == 0, seconds, usage.ru_utime + usage.ru_stime, self.read() + remark)
         if seconds > self.job.max_seconds:
+            where = stacks.of_job(self.process.pid)
             stop([self])
-            return Result(self.job.name, False, seconds, 0, self.read() + "\nEnded, because it hangs.\n")
+            return Result(self.job.name, False, seconds, 0, f"{self.read()}{where}\nEnded, because it hangs.\n")
         return None
 
     def read(self) -> str:

@@ -1,7 +1,7 @@
 """Prints results, and keeps the times by which the queue is ordered."""
 
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from pathlib import Path
 
 from .jobs import Result
@@ -59,15 +59,18 @@ def show_times(results: list[Result]) -> None:
 def summarise(results: list[Result], allows_skips: bool) -> list[str]:
     """Prints which tests did not run, and why tests failed. Returns the failures."""
     skipped = sorted(it for result in results for it in skipped_in(result))
-    for name, reason in skipped:
+    for name, reason in dict.fromkeys(skipped):
         print(f"Skipped {name}: {reason}")
     failed = [it for it in results if not it.has_passed]
-    # A log that is cut short keeps its end.
-    for it in failed:
-        print(f"==== {it.name}")
+    runs = Counter(it.name for it in results)
+    failures = Counter(it.name for it in failed)
+    # A log that is cut short keeps its end. A repeated test shows its last failure there.
+    for name, it in {it.name: it for it in failed}.items():
+        share = f" failed in {failures[name]} of {runs[name]} runs" if runs[name] > 1 else ""
+        print(f"==== {name}{share}")
         print(it.output if len(it.output) < 3000 else f"{it.output[:1500]}\n…\n{it.output[-1500:]}")
     passed = sum(is_test(it) and it.has_passed and not skipped_in(it) for it in results)
     print(f"{passed} passed, {len(failed)} failed, {len(skipped)} skipped", flush=True)
     listed = re.findall(r"^([^#\s]\S*): \S", (Path(__file__).parents[1] / "skipped-tests").read_text(), re.M)
     unlisted = [name for name, _ in skipped if name not in listed and not allows_skips]
-    return [it.name for it in failed] + [f"{name} (skipped, and not in scripts/skipped-tests)" for name in unlisted]
+    return list(failures) + [f"{name} (skipped, and not in scripts/skipped-tests)" for name in unlisted]

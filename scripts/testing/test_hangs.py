@@ -1,0 +1,114 @@
+"""The stacks of a test that hangs, and the repeats that look for one."""
+
+import os
+import re
+import runpy
+import signal
+import sys
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from testing import binaries, needs, stacks
+from testing.jobs import Job, Running, stop
+
+# It has two threads, and a server in another session, which ends with it.
+HUNG_TEST = """
+import subprocess, threading
+server = subprocess.Popen(["cat"], stdin=subprocess.PIPE, start_new_session=True)
+threading.Thread(target=threading.Event().wait, daemon=True).start()
+with open("ready", "w") as ready:
+    ready.write(str(server.pid))
+threading.Event().wait()
+"""
+
+
+def write_script(path: Path, text: str) -> None:
+    path.write_text(f"#!/bin/sh\n{text}\n")
+    path.chmod(0o755)
+
+
+def output_of_hung_test(folder: Path) -> str:
+    os.mkfifo(folder / "ready")
+    running = Running(Job("crate/lib hangs", [sys.executable, "-c", HUNG_TEST], folder))
+    try:
+        server = int((folder / "ready").read_text())
+        running.job = replace(running.job, max_seconds=0)
+        result = running.result()
+        assert running.process.poll() is not None
+    finally:
+        stop([running])
+    assert result and not result.has_passed
+    assert re.findall(r"---- Process (\d+)", result.output) == [str(running.process.pid), str(server)]
+    return result.output
+
+
+def test_all_threads_of_a_test_and_of_its_server_show_their_stacks(tmp_path: Path) -> None:
+    output = output_of_hung_test(tmp_path)
+    assert len(re.findall(r"(?m)^Thread \d+ .*\n#0 ", output)) == 3, output
+    assert "No stacks" not in output
+
+
+@pytest.mark.parametrize(
+    ("gdb", "words"),
+    [
+        (None, "gdb does not start"),
+        ("echo 'ptrace: Operation not permitted.' >&2", "not permitted.\nNo stacks: gdb can't attach"),
+    ],
+)
+def test_a_missing_or_refused_debugger_is_named(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, gdb: str | None, words: str
+) -> None:
+    if gdb:
+        write_script(tmp_path / "gdb", gdb)
+    monkeypatch.setattr(stacks, "GDB", [str(tmp_path / "gdb")])
+    assert words in output_of_hung_test(tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("limit", "words"), [("MAX_SECONDS_EACH", "did not finish"), ("MAX_SECONDS_IN_ALL", "used up the time")]
+)
+def test_a_debugger_that_hangs_is_ended(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, limit: str, words: str
+) -> None:
+    monkeypatch.setattr(stacks, "GDB", ["sh", "-c", "exec sleep 1000"])
+    monkeypatch.setattr(stacks, limit, 0.1)
+    assert words in output_of_hung_test(tmp_path)
+
+
+def run_tests(folder: Path, monkeypatch: pytest.MonkeyPatch, test: str, arguments: str) -> object:
+    """Gives the runner one test, which is a shell script. Returns what it exits with."""
+    target = binaries.Target(folder, "lib", "crate")
+    write_script(folder / "binary", test)
+    monkeypatch.setattr(binaries, "all_targets", lambda: [target])
+    monkeypatch.setattr(binaries, "build", lambda _: {target: str(folder / "binary")})
+    monkeypatch.setattr(binaries, "tests_of", lambda *_: ["only"])
+    monkeypatch.setattr(needs, "install", lambda _: None)
+    monkeypatch.setattr(signal, "signal", lambda *_: None)
+    monkeypatch.setattr(sys, "argv", ["run-tests", *arguments.split()])
+    monkeypatch.setenv("RUST_TEST_THREADS", "2")
+    with pytest.raises(SystemExit) as ended:
+        runpy.run_path(str(Path(__file__).parents[1] / "run-tests"), run_name="__main__")
+    return ended.value.code
+
+
+def test_repeats_run_side_by_side_and_one_failure_counts(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    os.mkfifo(tmp_path / "pipe")
+    meet = "if mkdir first; then cat pipe; else echo >pipe; exit 1; fi"
+    assert run_tests(tmp_path, monkeypatch, meet, "only --repeat 2 --timeout 60") == f"FAILED: {tmp_path.name}/lib only"
+    assert "failed in 1 of 2 runs" in capsys.readouterr().out
+
+
+def test_each_repeat_that_hangs_is_ended(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert run_tests(tmp_path, monkeypatch, "exec sleep 1000", "only --repeat 2 --timeout 1")
+    assert len(set(re.findall(r"---- Process (\d+):", capsys.readouterr().out))) == 2
+
+
+@pytest.mark.parametrize("arguments", ["--repeat 0", "--timeout 1m", "--repeat 2 -- --nocapture"])
+def test_wrong_arguments_are_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, arguments: str) -> None:
+    assert run_tests(tmp_path, monkeypatch, "true", arguments) == 2
