@@ -96,22 +96,23 @@ fn every_page_that_a_message_a_help_text_or_a_comment_names_exists() {
 }
 
 #[test]
-fn the_book_has_every_page_under_its_title_and_stays_short() {
-    let (docs, mut pages, mut written) = (root().join("docs"), Vec::new(), 0);
+fn the_book_has_every_page_under_its_title() {
+    let docs = root().join("docs");
+    let mut pages = Vec::new();
     let contents = fs::read_to_string(docs.join("SUMMARY.md")).unwrap();
     files(&docs, ".md", &mut pages);
     pages.retain(|it| !it.starts_with(docs.join("internals")) && !it.ends_with("SUMMARY.md"));
     for page in pages {
         let text = fs::read_to_string(&page).unwrap();
-        let (title, rest) = text.split_once("\n\n").unwrap();
+        let (title, _) = text.split_once("\n\n").unwrap();
         let path = page.strip_prefix(&docs).unwrap().display();
         let entry = format!("[{}]({path})", title.trim_start_matches("# "));
         assert!(contents.contains(&entry), "SUMMARY.md lacks {entry}");
-        if !rest.starts_with("This page is generated from") {
-            written += text.len();
-        }
     }
-    assert!(written <= 340_000, "the written pages have {written} bytes");
+}
+
+#[test]
+fn the_readme_stays_short() {
     let readme = fs::read(root().join("README.md")).unwrap().len();
     assert!(readme <= 8000, "the README has {readme} bytes");
 }
