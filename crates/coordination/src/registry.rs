@@ -44,7 +44,6 @@ mod restoration;
 mod routers;
 mod state;
 
-use model::level::COMPATIBLE_WITH;
 use model::{Level, NodeId, TableId, TableState};
 
 pub use creation::{Creation, create_table, create_with_indexes};
@@ -87,10 +86,8 @@ pub enum Error {
         path: String,
     },
     /// The process withholds a level that the cluster uses.
-    #[error(
-        "the cluster's upgrade is finished, so it can't go back: start without {COMPATIBLE_WITH}"
-    )]
-    UpgradeFinished,
+    #[error("the cluster's upgrade is finished, so it can't go back: {}", .0.advise_start())]
+    UpgradeFinished(Level),
     /// The cluster uses a level that this version does not know.
     #[error("the cluster was upgraded to a later release (level {}): start that release", .0.0)]
     LaterRelease(Level),
@@ -142,7 +139,7 @@ pub enum Error {
 impl Error {
     /// Whether the process must end, because its level is below the cluster's.
     pub fn is_level_too_low(&self) -> bool {
-        matches!(self, Self::UpgradeFinished | Self::LaterRelease(_))
+        matches!(self, Self::UpgradeFinished(_) | Self::LaterRelease(_))
     }
 
     /// Whether the write may have been applied or may still be applied.

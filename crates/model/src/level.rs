@@ -3,15 +3,18 @@
 //! Each process announces its level in ZooKeeper. A message, command or record of a new level is
 //! only used when all processes that must read it know that level.
 //!
-//! A process can announce the level of the last release in place of its own. It then writes nothing
+//! A process can announce the level of an earlier release in place of its own. It then writes nothing
 //! that this release can't read, so that an operator can go back to it.
 
 use serde::{Deserialize, Serialize};
 
 /// The environment variable that names the release whose level a process announces.
 pub const COMPATIBLE_WITH: &str = "MINIDYNAMO_COMPATIBLE_WITH";
-/// The release to which this version can go back.
-pub const LAST_RELEASE: &str = "0.4.0";
+/// The newest release to which this version can go back.
+pub const LAST_RELEASE: &str = "0.5.0";
+/// All releases to which this version can go back, with their levels. The oldest comes first.
+pub const EARLIER_RELEASES: [(&str, Level); 2] =
+    [("0.4.0", Level::REGIONS), ("0.5.0", Level::FORMAT_5)];
 
 /// The messages, commands and records that a process knows. A level includes all lower ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -52,15 +55,34 @@ impl Level {
     pub const FORMAT_5: Self = Self(14);
     /// Stream shards can close by age. Shards note which trimmed changes were no records.
     pub const LINKS: Self = Self::FORMAT_5;
+    /// The process can't go back to 0.5.0.
+    pub const FORMAT_6: Self = Self(15);
     /// The level of this version.
-    pub const CURRENT: Self = Self::FORMAT_5;
+    pub const CURRENT: Self = Self::FORMAT_6;
     /// The level of [`LAST_RELEASE`].
-    pub const OF_LAST_RELEASE: Self = Self::REGIONS;
+    pub const OF_LAST_RELEASE: Self = Self::FORMAT_5;
+    /// No process of this version announces less. It may withhold any higher level, so the cluster
+    /// records such a level before it uses it.
+    pub const ALWAYS_ANNOUNCED: Self = Self::REGIONS;
+
+    /// The oldest release to which a process can go back after it has announced this level.
+    pub fn way_back(self) -> Option<&'static str> {
+        let mut releases = EARLIER_RELEASES.into_iter();
+        releases.find_map(|(release, level)| (self <= level).then_some(release))
+    }
+
+    /// The advice for a process that must not withhold this level any more.
+    pub fn advise_start(self) -> String {
+        match self.way_back() {
+            Some(release) => format!("start without {COMPATIBLE_WITH}, or set it to {release}"),
+            None => format!("start without {COMPATIBLE_WITH}"),
+        }
+    }
 
     /// Completes the advice to upgrade a process that lacks this level. It may be upgraded already,
     /// and only withhold the level.
     pub fn advise(self, to_upgrade: &str) -> String {
-        if self > Self::OF_LAST_RELEASE {
+        if self > Self::ALWAYS_ANNOUNCED {
             format!("{to_upgrade}, and remove {COMPATIBLE_WITH} where it is set")
         } else {
             to_upgrade.to_owned()

@@ -21,11 +21,15 @@ use crate::{Coordination, CreateMode, MultiOp, path};
 /// Fails if a process that will announce `own` must not start.
 pub async fn check_start_level(store: &dyn Coordination, own: Level) -> Result<(), Error> {
     store.sync(path::ROOT).await?;
-    let (level, _) = read_level(store).await?;
+    let level = match read_level(store).await? {
+        // Only a damaged znode gives this level without a version.
+        (Level::CURRENT, None) if own < Level::CURRENT => highest_possible(store).await?,
+        (level, _) => level,
+    };
     if level <= own || mutant!(StartsBelowClusterLevel) {
         Ok(())
     } else if level <= Level::CURRENT {
-        Err(Error::UpgradeFinished)
+        Err(Error::UpgradeFinished(level))
     } else {
         Err(Error::LaterRelease(level))
     }
@@ -70,11 +74,26 @@ async fn read_level(store: &dyn Coordination) -> Result<(Level, Option<i32>), Er
     match read::<LevelRecord>(store, &Node::Level).await {
         Ok(Some(found)) => Ok((found.value.level, Some(found.version))),
         // Up to this level, clusters have no such znode.
-        Ok(None) => Ok((Level::REGIONS, None)),
+        Ok(None) => Ok((Level::ALWAYS_ANNOUNCED, None)),
         // Damage must neither open the way back, nor keep all processes from starting.
         Err(Error::Record(_)) => Ok((Level::CURRENT, None)),
         Err(error) => Err(error),
     }
+}
+
+/// The highest level that a damaged `/level` can have had. The znode exists from
+/// [`Level::FORMAT_5`] on, and rises no further than the members' levels, which never fall.
+///
+/// So the damage does not force a cluster to give up the way back that it still has.
+async fn highest_possible(store: &dyn Coordination) -> Result<Level, Error> {
+    let members = read_members(store).await?;
+    let highest = members.entries.values().map(|it| it.value.level).max();
+    Ok(match highest {
+        Some(level) if members.unreadable.is_empty() => {
+            level.clamp(Level::FORMAT_5, Level::CURRENT)
+        }
+        _ => Level::CURRENT,
+    })
 }
 
 async fn all_have(store: &dyn Coordination, level: Level) -> Result<bool, Error> {
@@ -94,7 +113,8 @@ mod tests {
     use crate::embedded::Embedded;
     use crate::registry::initialise;
 
-    const OLD: Level = Level::OF_LAST_RELEASE;
+    const OLD: Level = Level::REGIONS;
+    const HELD: Level = Level::FORMAT_5;
     const NEW: Level = Level::CURRENT;
 
     async fn announce(store: &dyn Coordination, process: &Node, level: Level) {
@@ -121,7 +141,7 @@ mod tests {
             announce(store, last, NEW).await;
             assert_eq!(
                 check_start_level(store, OLD).await,
-                Err(Error::UpgradeFinished)
+                Err(Error::UpgradeFinished(NEW))
             );
             assert_eq!(check_start_level(store, NEW).await, Ok(()));
         }
@@ -130,6 +150,7 @@ mod tests {
     #[tokio::test]
     async fn the_level_never_falls_and_its_damage_only_closes_the_way_back() {
         let store = &*Embedded::in_memory().unwrap().session();
+        initialise(store).await.unwrap();
         let later = Level(NEW.0 + 1);
         for level in [NEW, later, NEW] {
             raise_level(store, level).await.unwrap();
@@ -141,9 +162,30 @@ mod tests {
         store.set("/level", "{".into(), ANY_VERSION).await.unwrap();
         assert_eq!(
             check_start_level(store, OLD).await,
-            Err(Error::UpgradeFinished)
+            Err(Error::UpgradeFinished(NEW))
         );
         assert_eq!(check_start_level(store, NEW).await, Ok(()));
+    }
+
+    #[tokio::test]
+    async fn a_held_cluster_closes_only_the_older_way_back_even_if_its_level_is_damaged() {
+        for is_damaged in [false, true] {
+            let store = &*Embedded::in_memory().unwrap().session();
+            let node = Node::Member(NodeId(1));
+            initialise(store).await.unwrap();
+            announce(store, &node, HELD).await;
+            if is_damaged {
+                store.set("/level", "{".into(), ANY_VERSION).await.unwrap();
+            }
+            assert_eq!(check_start_level(store, HELD).await, Ok(()));
+            let refusal = check_start_level(store, OLD).await.unwrap_err().to_string();
+            assert!(refusal.ends_with("or set it to 0.5.0"), "{refusal}");
+            announce(store, &node, NEW).await;
+            assert_eq!(
+                check_start_level(store, HELD).await,
+                Err(Error::UpgradeFinished(NEW))
+            );
+        }
     }
 
     #[cfg(feature = "mutants")]

@@ -27,11 +27,15 @@ use storage::disk::Disk;
 use super::epoch::Held;
 use crate::device::{DataDirError, Lock, Storage};
 
-/// The directory format that this version writes. It says that the node may have announced
-/// [`Level::FORMAT_5`]. Leaders rely on that level from then on, so it must never fall.
-const FORMAT: u32 = 5;
-/// The format of a node that announces [`Level::OF_LAST_RELEASE`].
-const FORMAT_OF_LAST_RELEASE: u32 = 4;
+/// The newest directory format.
+const FORMAT: u32 = 6;
+/// Each format says that the node may have announced a level. Leaders rely on that level from then
+/// on, so the format must never fall.
+const FORMATS: [(u32, Level); 3] = [
+    (4, Level::REGIONS),
+    (5, Level::FORMAT_5),
+    (FORMAT, Level::FORMAT_6),
+];
 const FIRST_FORMAT_WITH_CHECKSUM: u32 = 4;
 /// Formats 2 and 3 lack the identity's checksum, and the store converts their list of files. In
 /// format 1, items had no attributes.
@@ -74,6 +78,18 @@ fn is_nothing(millis: &u64) -> bool {
     *millis == 0
 }
 
+/// The format of a node that announces this level.
+fn format_for(level: Level) -> u32 {
+    let found = FORMATS.into_iter().find(|&(_, highest)| level <= highest);
+    found.map_or(FORMAT, |(format, _)| format)
+}
+
+/// The highest level that a node with this format may have announced.
+fn level_of(format: u32) -> Level {
+    let found = FORMATS.into_iter().find(|&(newest, _)| format <= newest);
+    found.map_or(Level::CURRENT, |(_, level)| level)
+}
+
 impl DataDir {
     /// Opens and locks a directory. If it does not exist, it is created for a node with the id
     /// `new_id`. A copy is refused unless `moved` is set. So is a format that is too new for
@@ -92,11 +108,7 @@ impl DataDir {
                 source,
             }
         };
-        let format = if level > Level::OF_LAST_RELEASE {
-            FORMAT
-        } else {
-            FORMAT_OF_LAST_RELEASE
-        };
+        let format = format_for(level);
         let disk = storage.disk();
         disk.create_dir_all(path).map_err(io("can't create it"))?;
         let lock = storage.lock(path)?;
@@ -133,6 +145,8 @@ impl DataDir {
             return Err(DataDirError::NoWayBack {
                 path: path.to_owned(),
                 found: identity.format,
+                announced: level_of(identity.format),
+                own: level,
             });
         }
         // The node can start on a full disk. The old mark then stays.
@@ -492,7 +506,7 @@ mod tests {
 
     #[test]
     fn one_flipped_bit_of_an_identity_is_corrected_and_two_are_refused() {
-        for level in [Level::OF_LAST_RELEASE, Level::CURRENT] {
+        for (_, level) in FORMATS {
             flip_bits(level);
         }
     }
@@ -505,9 +519,12 @@ mod tests {
         let file = path.join(IDENTITY);
         let whole = read(&disk, &file).unwrap();
         let flip = |at: usize, bit: usize| disk.flip_bit(&file, at as u64, bit as u8).unwrap();
-        // One bit turns each of the two formats into the other.
+        // One bit turns a format into another.
         let format = whole.iter().position(u8::is_ascii_digit).unwrap();
-        for (at, bit) in (0..whole.len()).map(|at| (at, at % 8)).chain([(format, 0)]) {
+        for (at, bit) in (0..whole.len())
+            .map(|at| (at, at % 8))
+            .chain([(format, 0), (format, 1)])
+        {
             flip(at, bit);
             let found = serde_json::to_vec_pretty(&open().unwrap().identity).unwrap();
             assert_eq!(found, whole, "{at}");
@@ -562,16 +579,24 @@ mod tests {
 
     #[test]
     fn the_format_follows_the_level_and_never_falls() {
-        let (old, new) = (Level::OF_LAST_RELEASE, Level::CURRENT);
+        let old = Level::REGIONS;
+        let held = Level::FORMAT_5;
+        let new = Level::CURRENT;
         for (before, level, after) in [
             (None, old, Some(4)),
             (Some(2), old, Some(4)),
             (Some(3), old, Some(4)),
             (Some(4), old, Some(4)),
             (Some(5), old, None),
-            (None, new, Some(5)),
-            (Some(2), new, Some(5)),
-            (Some(4), new, Some(5)),
+            (Some(6), old, None),
+            (None, held, Some(5)),
+            (Some(4), held, Some(5)),
+            (Some(5), held, Some(5)),
+            (Some(6), held, None),
+            (None, new, Some(6)),
+            (Some(2), new, Some(6)),
+            (Some(4), new, Some(6)),
+            (Some(5), new, Some(6)),
         ] {
             let (path, storage) = (Path::new("/node"), SimStorage(SimDisk::new()));
             let open = |level| DataDir::open(&storage, path, false, NodeId(1), level);

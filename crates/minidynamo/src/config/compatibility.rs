@@ -1,9 +1,9 @@
-//! The variable that keeps the way back to the last release open.
+//! The variable that keeps the way back to an earlier release open.
 //!
 //! It is no flag and no key of the file, because that release would refuse those.
 
 use model::Level;
-use model::level::{COMPATIBLE_WITH, LAST_RELEASE};
+use model::level::{COMPATIBLE_WITH, EARLIER_RELEASES, LAST_RELEASE};
 
 use crate::failure::Failure;
 
@@ -18,11 +18,11 @@ pub(crate) fn level() -> Result<Level, Failure> {
 /// Unlike other variables, an empty one is refused: a gap in a template must not close the way
 /// back for good.
 fn level_of(release: &str) -> Result<Level, Failure> {
-    match release {
-        LAST_RELEASE => Ok(Level::OF_LAST_RELEASE),
+    match EARLIER_RELEASES.iter().find(|(name, _)| *name == release) {
+        Some(&(_, level)) => Ok(level),
         // An operator sets it before the next upgrade, and keeps it on the way back from there.
-        THIS_RELEASE => Ok(Level::CURRENT),
-        _ => Err(Failure::usage(format!(
+        None if release == THIS_RELEASE => Ok(Level::CURRENT),
+        None => Err(Failure::usage(format!(
             "{COMPATIBLE_WITH} is {release:?}: set it to {LAST_RELEASE} to keep the way back to \
              that release, or unset it to upgrade for good"
         ))),
@@ -34,7 +34,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_last_release_and_this_one_are_known() {
+    fn each_release_keeps_its_level_and_others_are_refused() {
+        for (release, level) in [("0.4.0", 13), ("0.5.0", 14), ("0.6.0", 15)] {
+            assert_eq!(level_of(release).unwrap(), Level(level));
+        }
         assert_eq!(level_of(LAST_RELEASE).unwrap(), Level::OF_LAST_RELEASE);
         assert_eq!(level_of(THIS_RELEASE).unwrap(), Level::CURRENT);
         for wrong in ["", "0.3.0", "0.4", "v0.4.0", "0.4.0\n", "99.0.0", "true"] {

@@ -11,7 +11,7 @@ use crate::{duration, number};
 
 const AFTER_HELP: &str = "\
 Flags work with one dash too, as in DynamoDB Local. All keys and regions see the same tables.
-MINIDYNAMO_COMPATIBLE_WITH=0.4.0 keeps the data readable for that release, so you can go back.
+MINIDYNAMO_COMPATIBLE_WITH=0.5.0 keeps the data readable for that release, so you can go back.
 
 Examples:
   minidynamo local -inMemory

@@ -12,6 +12,7 @@
 //! `upgrade/dev-0331e01e.tar.xz` also has the table that [`grown`] describes.
 //! `upgrade/dev-3e297d6a.tar.xz` also has compressed files in its stores, and the folder `keys`.
 //! `upgrade/dev-a4e571df.tar.xz` has the same tables in format 4, but no keys and no `sync`.
+//! `upgrade/dev-d8cc4ec1.tar.xz` has the same in format 5.
 
 mod grown;
 mod orders;
@@ -153,19 +154,29 @@ async fn compressed_files_keys_and_policies_of_the_version_before_go_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_directory_of_0_4_0_keeps_its_format_until_the_variable_is_removed() {
+    Box::pin(hold_and_finish("a4e571df", "0.4.0", 4)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_directory_of_the_last_release_keeps_its_format_until_the_variable_is_removed() {
+    Box::pin(hold_and_finish("d8cc4ec1", LAST_RELEASE, 5)).await;
+}
+
+/// Opens the sample of a release with the way back to it, and then without.
+async fn hold_and_finish(commit: &str, release: &str, format: u32) {
     let directory = Directory::of_this_test();
-    let sample = Sample::of("a4e571df", &directory);
+    let sample = Sample::of(commit, &directory);
     sample.assert_table_files();
     let grown = Grown::of(&sample).await;
     let dev = grown
         .dev(&directory)
-        .with_variable(COMPATIBLE_WITH, LAST_RELEASE);
+        .with_variable(COMPATIBLE_WITH, release);
     let mut dev = open_and_write(&sample, dev).await;
     assert_verified(&dev).await;
     assert_restores(&sample, &dev).await;
     assert_state(&dev, "reversible").await;
-    assert_eq!(format_in(&sample.data.join("node-1")), 4);
+    assert_eq!(format_in(&sample.data.join("node-1")), format);
 
     dev.kill();
     dev.remove_variable(COMPATIBLE_WITH);
@@ -174,7 +185,7 @@ async fn a_directory_of_the_last_release_keeps_its_format_until_the_variable_is_
     assert_verified(&dev).await;
     assert_state(&dev, "finished").await;
     dev.kill();
-    assert_refused(&mut dev, "has format 5").await;
+    assert_refused(&mut dev, "has format 6, so it can't go back to 0.5.0").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

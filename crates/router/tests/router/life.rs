@@ -150,7 +150,8 @@ async fn the_level_of_the_cluster_refuses_a_start_but_ends_no_running_router() {
     })
     .await;
     let reason = router::start(options).await.unwrap().failed().await;
-    assert_eq!(reason, registry::Error::UpgradeFinished.to_string());
+    let refusal = registry::Error::UpgradeFinished(Level::CURRENT);
+    assert_eq!(reason, refusal.to_string());
 }
 
 #[tokio::test]

@@ -20,7 +20,7 @@ const ROUTERS_FIRST: [usize; 6] = [4, 5, 0, 1, 2, 3];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Version {
-    /// The last release, which ignores the variable.
+    /// The last release, to which its own number in the variable makes no difference.
     Old,
     /// This version with the variable.
     Compatible,
@@ -99,9 +99,8 @@ async fn go_through(phases: &[(Version, [usize; 6])]) {
         let verified = Output::of(&version.binary(), &verify).await;
         assert_eq!(verified.code, 0, "{verified:?}");
         match version {
-            Version::Old => {}
             Version::Compatible => assert_state(&cluster.routers[0], "reversible").await,
-            Version::New => assert_state(&cluster.routers[0], "finished").await,
+            Version::Old | Version::New => assert_state(&cluster.routers[0], "finished").await,
         }
     }
     let confirmed = workload.confirmed();
@@ -117,7 +116,7 @@ async fn go_through(phases: &[(Version, [usize; 6])]) {
     let node = &mut cluster.nodes[0];
     node.terminate().await;
     Version::Old.install(node);
-    assert_refused(node, "has format 5").await;
+    assert_refused(node, "has format 6").await;
 }
 
 /// Also returns the URL of its backup store.

@@ -103,7 +103,7 @@ pub(crate) async fn all_know(admin: &Admin, needed: Level) -> Result<bool, Error
         .map(|it| it.level)
         .chain(routers.map(|it| it.value.level));
     let all_know = admin.options.level >= needed && levels.all(|level| level >= needed);
-    if all_know && needed > Level::OF_LAST_RELEASE {
+    if all_know && needed > Level::ALWAYS_ANNOUNCED {
         let raised = registry::raise_level(&*session.store, needed).await;
         raised.map_err(unavailable)?;
     }
@@ -124,8 +124,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_new_feature_is_refused_or_raises_the_level_of_the_cluster_first() {
-        let (old, new) = (Level::OF_LAST_RELEASE, Level::CURRENT);
-        for (own, needed) in [(old, old), (old, new), (new, old), (new, new)] {
+        let levels = [Level::REGIONS, Level::FORMAT_5, Level::CURRENT];
+        let pairs = levels.map(|own| levels.map(|needed| (own, needed)));
+        for (own, needed) in pairs.concat() {
             let embedded = Embedded::in_memory().unwrap();
             let store = embedded.session();
             let mut options = Options::new(Arc::new(embedded), ([127, 0, 0, 1], 0).into());
@@ -143,8 +144,10 @@ mod tests {
                 .err()
                 .map(|it| it.to_string().contains(COMPATIBLE_WITH));
             assert_eq!(refusal, (own < needed).then_some(true));
-            let is_closed = registry::check_start_level(&*store, old).await.is_err();
-            assert_eq!(is_closed, (own, needed) == (new, new));
+            for starting in levels {
+                let started = registry::check_start_level(&*store, starting).await;
+                assert_eq!(started.is_err(), starting < needed && needed <= own);
+            }
         }
     }
 }
