@@ -4,7 +4,7 @@
 //! the next step. [`run`] executes the steps through the [connection pool](ConnectionPool).
 //! [`first`] makes the first attempt, for several operations at once. [`choice`] orders the replicas.
 //! [`leaders`] remembers the last known leader of each shard. [`changes`] learns which shards have
-//! new changes.
+//! new changes. [`ask`] gets the nodes' descriptions of their replicas.
 //!
 //! Two questions determine this code: **may the router send this operation again, and what may it
 //! tell the caller?**
@@ -26,6 +26,7 @@
 //! The router does not cancel an attempt that takes too long. It asks the next replica as well and
 //! uses the first answer. Under overload this would multiply the load, so [`repeats`] has a budget.
 
+pub(crate) mod ask;
 pub(crate) mod changes;
 pub(crate) mod choice;
 pub(crate) mod describe;
@@ -36,6 +37,7 @@ pub(crate) mod policy;
 mod repeats;
 pub(crate) mod replicas;
 pub(crate) mod run;
+mod timeouts;
 pub(crate) mod written;
 
 use api::{Error, Reason};
@@ -59,6 +61,7 @@ pub(crate) struct DataNodes {
     /// The shards whose consistent reads go straight to the leader for a while.
     direct_until: Mutex<Recent<ShardId, Instant>>,
     watches: changes::Watches,
+    timeouts: timeouts::Timeouts,
     scheduler: Scheduler,
     timing: Timing,
 }
@@ -73,6 +76,7 @@ impl DataNodes {
             repeats: repeats::Repeats::new(timing.attempt_timeout),
             direct_until: Mutex::new(Recent::new(4096)),
             watches: changes::Watches::default(),
+            timeouts: timeouts::Timeouts::new(timing.describe_timeout),
             scheduler,
             timing: timing.clone(),
         }

@@ -42,7 +42,7 @@ use ::dynamodb::access::Right;
 use api::Error;
 use environment::Memory;
 use locks::watch;
-use model::{Consistency, Table, TableState};
+use model::{Table, TableState};
 use rpc::ConnectionPool;
 
 use self::call::Call;
@@ -227,7 +227,7 @@ impl Database {
     ) -> Result<((u64, u64), BTreeMap<String, (u64, u64)>), Error> {
         let admin = self.admin(call, Some(&table.name), Right::Read)?;
         let progress =
-            |shard, deadline| admin.read_progress(table, shard, Consistency::Strong, deadline);
+            |shard, consistency, deadline| admin.read_progress(table, shard, consistency, deadline);
         let indexes = describe::index_sizes(admin, table, progress, call.deadline);
         Ok(tokio::join!(describe::size(admin, table), indexes))
     }

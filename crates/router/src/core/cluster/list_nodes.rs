@@ -1,16 +1,17 @@
 //! Lists all known data nodes, including those that are down.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use api::Error;
 use api::internal::DescribeResponse;
 use coordination::records::{LiveNodeRecord, MemberRecord};
 use coordination::registry;
-use environment::join_all;
 use model::{CollectTree as _, NodeId, Shard, Table, TableId};
 use tokio::time::{Instant, timeout_at};
 
 use crate::core::admin::Admin;
+use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::directory::{read, unavailable};
 use crate::core::session::Session;
 
@@ -39,18 +40,16 @@ pub(crate) async fn list_nodes(admin: &Admin, deadline: Instant) -> Result<Vec<L
         Ok(known) => known.map_err(unavailable)?,
         Err(_) => return Err(unavailable("it did not answer in time")),
     };
-    let nodes = known.nodes().into_iter().map(|node| {
-        let known = &known;
-        async move {
-            // Only members have a known address.
-            let answer = match known.members.get(&node) {
-                Some(_) => admin.data_nodes.describe(node, None, true).await.ok(),
-                None => None,
-            };
-            known.describe(node, answer)
-        }
-    });
-    Ok(join_all(nodes).await)
+    // Only members have a known address.
+    let members = known.members.keys().copied().collect_tree();
+    let snapshot = Arc::clone(&admin.directory.snapshot());
+    let question = Question::totals(None).before(deadline);
+    let mut answers = admin
+        .data_nodes
+        .ask(Purpose::Report(&snapshot), &members, question)
+        .await;
+    let listed = |node| known.describe(node, answers.remove(&node).and_then(Result::ok));
+    Ok(known.nodes().into_iter().map(listed).collect())
 }
 
 /// The data nodes according to the coordination store.

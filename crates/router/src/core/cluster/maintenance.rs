@@ -16,7 +16,8 @@ use tokio::time::{Instant, timeout_at};
 
 use super::stopping::{Machines, is_current};
 use crate::core::admin::Admin;
-use crate::core::data_nodes::describe::{Answers, about};
+use crate::core::data_nodes::ask::{Purpose, Question};
+use crate::core::data_nodes::describe::Answers;
 use crate::core::directory::{Snapshot, read, unavailable};
 use crate::core::placement::Cluster;
 
@@ -43,9 +44,10 @@ impl Look {
             return Err(unavailable("this router has not read it yet"));
         }
         let nodes = known.members.keys().copied().collect_tree();
-        let answers = admin
-            .data_nodes
-            .ask_all_by_any_way(&known, &nodes, about(None, false));
+        let answers =
+            admin
+                .data_nodes
+                .ask(Purpose::Report(&known), &nodes, Question::replicas(None));
         let (answers, servers) =
             futures::join!(answers, admin.options.coordination.check_servers());
         let snapshot = Arc::clone(&admin.directory.snapshot());

@@ -20,7 +20,7 @@ use model::{CollectTree as _, NodeId, Shard, ShardId, TableName, split};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::core::admin::Admin;
-use crate::core::data_nodes::describe::about;
+use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::placement::Cluster;
 use crate::core::tables::progress::{builds_child, is_whole};
 
@@ -77,7 +77,11 @@ pub(super) async fn examine(admin: &Admin, cluster: &Cluster<'_>, deadline: Inst
             sleep(Duration::from_millis(pause)).await;
             let answers = admin
                 .data_nodes
-                .ask_all_by_any_way(cluster.snapshot, &nodes, about(None, false))
+                .ask(
+                    Purpose::Report(cluster.snapshot),
+                    &nodes,
+                    Question::replicas(None),
+                )
                 .await;
             let snapshot = Arc::clone(&admin.directory.snapshot());
             let later = judge(&Cluster::new(&snapshot, &answers));

@@ -11,7 +11,8 @@ use tokio::time::Instant;
 
 use super::shards::{self, Shards};
 use crate::core::admin::Admin;
-use crate::core::data_nodes::describe::{Answers, about};
+use crate::core::data_nodes::ask::{Purpose, Question};
+use crate::core::data_nodes::describe::Answers;
 use crate::core::directory::Snapshot;
 use crate::core::placement::Cluster;
 
@@ -40,8 +41,11 @@ impl Surveys {
     ) -> Survey {
         let known = Arc::clone(&admin.directory.snapshot());
         let ask = async {
-            let (data_nodes, all) = (&admin.data_nodes, about(None, false));
-            let answers = data_nodes.ask_all_by_any_way(&known, &nodes, all).await;
+            let question = Question::replicas(None).before(deadline);
+            let answers = admin
+                .data_nodes
+                .ask(Purpose::Report(&known), &nodes, question)
+                .await;
             let snapshot = Arc::clone(&admin.directory.snapshot());
             let shards = shards::examine(admin, &Cluster::new(&snapshot, &answers), deadline).await;
             Survey {

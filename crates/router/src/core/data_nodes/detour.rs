@@ -1,20 +1,20 @@
 //! Asks a data node through another one, if this router has no connection to it.
 //!
 //! So a cut link hides no node. The other node only passes the question on: the answer is the asked
-//! node's own, and as new as a direct one. Moves, splits and deletions use no such answers, because
-//! their next steps need a connection.
+//! node's own, and as new as a direct one.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use api::internal::{DescribeRequest, DescribeResponse};
-use environment::join_all;
-use futures::FutureExt as _;
-use model::{CollectTree as _, NodeId};
-use tokio::time::timeout;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
+use model::NodeId;
+use tokio::time::{Instant, timeout};
+use tonic::{Code, Status};
 
 use super::DataNodes;
-use super::describe::Answers;
+use super::ask::Question;
 use crate::core::directory::Snapshot;
 
 /// A node that has just started answers within this time, before the router has reconnected.
@@ -23,39 +23,28 @@ const HEAD_START: Duration = Duration::from_millis(250);
 const MOST_RELAYS: usize = 4;
 
 impl DataNodes {
-    /// Asks all these nodes concurrently, see [`Self::ask_by_any_way`].
-    pub(crate) async fn ask_all_by_any_way(
-        &self,
-        known: &Snapshot,
-        nodes: &BTreeSet<NodeId>,
-        request: DescribeRequest,
-    ) -> Answers {
-        let ask = |node| async move { (node, self.ask_by_any_way(known, node, request).await) };
-        let answers = join_all(nodes.iter().copied().map(ask)).await;
-        answers.into_iter().collect_tree()
-    }
-
-    /// An error is that of the direct attempt. A slow node is asked only once.
-    pub(crate) async fn ask_by_any_way(
+    /// Asks directly, and soon also through one relay after the other. An error is that of the direct
+    /// attempt.
+    pub(super) async fn ask_with_relays(
         &self,
         known: &Snapshot,
         node: NodeId,
         request: DescribeRequest,
-    ) -> Result<DescribeResponse, String> {
-        let limit = self.timing.describe_timeout;
-        let direct = self.ask_node(node, request, limit).boxed();
-        if self.is_connected(node) {
-            return direct.await;
-        }
-        let direct = direct.shared();
-        let request = DescribeRequest {
-            relay_to: node.0,
-            ..request
-        };
+        limit: Duration,
+    ) -> Result<DescribeResponse, Status> {
+        let end = Instant::now() + limit;
+        let direct = self
+            .call_describe(node, None, request, limit)
+            .boxed()
+            .shared();
         let relayed = async {
             drop(timeout(HEAD_START, direct.clone()).await);
-            for relay in relays(known, |it| it != node && self.is_connected(it)) {
-                if let Ok(answer) = self.ask_node(relay, request, limit).await {
+            for relay in self.relays_to(known, node) {
+                let left = end.saturating_duration_since(Instant::now());
+                if left.is_zero() {
+                    break;
+                }
+                if let Ok(answer) = self.call_describe(node, Some(relay), request, left).await {
                     return Some(answer);
                 }
             }
@@ -64,13 +53,34 @@ impl DataNodes {
         tokio::select! {
             biased;
             Ok(answer) = direct.clone() => Ok(answer),
-            Ok(Some(answer)) = timeout(limit, relayed.boxed()) => Ok(answer),
+            Some(answer) = relayed.boxed() => Ok(answer),
             else => direct.clone().await,
         }
     }
 
-    fn is_connected(&self, node: NodeId) -> bool {
-        !self.pool.is_suspect(node, Duration::MAX)
+    /// Whether a node answers neither this router nor any relay within `limit`. Without a relay that
+    /// could try, it does not count as silent. A slow answer lengthens the node's timeout.
+    pub(crate) async fn is_silent(&self, known: &Snapshot, node: NodeId, limit: Duration) -> bool {
+        let request = Question::replicas(None).request;
+        let ask =
+            |relay| async move { (relay, self.call_describe(node, relay, request, limit).await) };
+        let mut calls = FuturesUnordered::new();
+        calls.push(ask(None));
+        for relay in self.relays_to(known, node) {
+            calls.push(ask(Some(relay)));
+        }
+        let mut has_relay_failed = false;
+        while let Some((relay, answer)) = calls.next().await {
+            let Err(status) = answer else {
+                return false;
+            };
+            has_relay_failed |= relay.is_some() && status.code() != Code::FailedPrecondition;
+        }
+        has_relay_failed
+    }
+
+    fn relays_to(&self, known: &Snapshot, node: NodeId) -> Vec<NodeId> {
+        relays(known, |it| it != node && self.is_connected(it))
     }
 }
 

@@ -8,6 +8,7 @@ use api::internal::{
 use model::{NodeId, ShardId, TableId};
 
 use super::DataNodes;
+use super::ask::{Purpose, Question};
 
 /// How long a recovery waits for the check of its source's files.
 const CHECK_TIME: Duration = Duration::from_secs(5);
@@ -111,7 +112,8 @@ impl DataNodes {
     pub(crate) async fn destroy(&self, node: NodeId, table: TableId) -> Result<(), String> {
         // Check the node's identity: another node at the same address would confirm that it holds
         // nothing.
-        self.describe(node, Some(table), true).await?;
+        self.ask_one(Purpose::Decision, node, Question::totals(Some(table)))
+            .await?;
         let ask =
             async |mut client: rpc::Client| client.destroy(DestroyRequest { table: table.0 }).await;
         match self.pool.call(node, self.timing.destroy_timeout, ask).await {

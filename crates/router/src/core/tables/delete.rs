@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{describe, progress};
 use crate::core::admin::Admin;
+use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::directory::{TableEntry, nodes_of, read};
 use crate::core::session::Session;
 
@@ -30,7 +31,11 @@ pub(crate) async fn is_unused(admin: &Admin, table: &TableEntry) -> bool {
     let live = admin.directory.snapshot().live.clone();
     let answers = admin
         .data_nodes
-        .describe_all(live, Some(table.value.id))
+        .ask(
+            Purpose::Decision,
+            &live,
+            Question::replicas(Some(table.value.id)),
+        )
         .await;
     answers.values().flatten().all(|answer| answer.items == 0)
 }
@@ -116,9 +121,10 @@ async fn obstacle(admin: &Admin, id: TableId, end: Instant) -> String {
     let nodes = nodes_of(table);
     let lost = describe::lost(admin, nodes.clone()).await;
     let patience = end.saturating_duration_since(Instant::now()) * 3 / 4;
+    let question = Question::replicas(Some(id)).within(patience);
     let answers = admin
         .data_nodes
-        .describe_all_within(nodes, Some(id), patience)
+        .ask(Purpose::Decision, &nodes, question)
         .await;
     let statuses = describe::by_replica(&answers, id);
     let live = admin.directory.snapshot().live.clone();

@@ -5,7 +5,8 @@ use api::Error;
 use api::internal::{ReplicaState, ReplicaStatus};
 use environment::join_all;
 use model::{
-    CollectTree as _, Fate, Features, NodeId, Progress, Shard, Table, TableId, TableName, split,
+    CollectTree as _, Consistency, Fate, Features, NodeId, Progress, Shard, Table, TableId,
+    TableName, split,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use coordination::tree::Node;
 use super::progress::{self, Statuses, TableProgress, builds_child, is_whole};
 use crate::core::admin::Admin;
 use crate::core::background::report;
+use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::data_nodes::describe::Answers;
 use crate::core::directory::{Found, TableEntry, nodes_of, not_found};
 
@@ -86,10 +88,12 @@ async fn look_up(admin: &Admin, name: &TableName, deadline: Instant) -> Found {
     admin.directory.look_up(name.clone(), deadline).await
 }
 
-pub(crate) async fn describe(admin: &Admin, table: &Table) -> TableReport {
+pub(crate) async fn describe(admin: &Admin, table: &Table, deadline: Instant) -> TableReport {
+    let known = Arc::clone(&admin.directory.snapshot());
+    let question = Question::replicas(Some(table.id)).before(deadline);
     let answers = admin
         .data_nodes
-        .describe_all(nodes_of(table), Some(table.id))
+        .ask(Purpose::Report(&known), &nodes_of(table), question)
         .await;
     let statuses = by_replica(&answers, table.id);
     let lost = lost(admin, nodes_of(table)).await;
@@ -186,14 +190,19 @@ async fn split_obstacles(
 
 /// The number of items and their size, by the replica of each shard that has applied most.
 pub(crate) async fn size(admin: &Admin, table: &Table) -> (u64, u64) {
-    let answers = admin
-        .data_nodes
-        .describe_all(nodes_of(table), Some(table.id));
-    size_in(&answers.await, table)
+    size_in(&estimate(admin, &[table]).await, table)
 }
 
 /// The same for several tables. It asks each node once.
 pub(crate) async fn sizes(admin: &Admin, tables: Vec<&Table>) -> BTreeMap<TableId, (u64, u64)> {
+    let answers = estimate(admin, &tables).await;
+    tables
+        .iter()
+        .map(|table| (table.id, size_in(&answers, table)))
+        .collect_tree()
+}
+
+async fn estimate(admin: &Admin, tables: &[&Table]) -> Answers {
     let nodes = tables
         .iter()
         .flat_map(|table| nodes_of(table))
@@ -202,11 +211,12 @@ pub(crate) async fn sizes(admin: &Admin, tables: Vec<&Table>) -> BTreeMap<TableI
         .first()
         .filter(|_| tables.len() == 1)
         .map(|table| table.id);
-    let answers = admin.data_nodes.describe_all(nodes, only).await;
-    tables
-        .iter()
-        .map(|table| (table.id, size_in(&answers, table)))
-        .collect_tree()
+    let known = Arc::clone(&admin.directory.snapshot());
+    let purpose = Purpose::Estimate(&known, tables);
+    admin
+        .data_nodes
+        .ask(purpose, &nodes, Question::replicas(only))
+        .await
 }
 
 fn size_in(answers: &Answers, table: &Table) -> (u64, u64) {
@@ -229,12 +239,12 @@ fn size_in(answers: &Answers, table: &Table) -> (u64, u64) {
     })
 }
 
-/// The same for each of a table's indexes, by name. Shards that don't answer soon, or have just
-/// split, don't count. `progress` reads the progress of a shard by a deadline.
+/// The same for each of a table's indexes, by name. A shard does not count for local indexes if none
+/// of its replicas answers soon, or if it has just split. `progress` reads a shard's progress.
 pub(crate) async fn index_sizes<F: Future<Output = Result<(Features, Progress), Error>> + Send>(
     admin: &Admin,
     table: &Table,
-    progress: impl Fn(u32, Instant) -> F,
+    progress: impl Fn(u32, Consistency, Instant) -> F + Sync,
     deadline: Instant,
 ) -> BTreeMap<String, (u64, u64)> {
     let snapshot = Arc::clone(&admin.directory.snapshot());
@@ -246,8 +256,18 @@ pub(crate) async fn index_sizes<F: Future<Output = Result<(Features, Progress), 
     if table.features.local.is_empty() {
         return sizes;
     }
-    let deadline = deadline.min(Instant::now() + admin.options.timing.describe_timeout);
-    let progress = |shard: &Shard| progress(shard.number, deadline);
+    let soon = || deadline.min(Instant::now() + admin.options.timing.describe_timeout);
+    let read = |number, consistency| progress(number, consistency, soon());
+    let progress = |shard: &Shard| {
+        let number = shard.number;
+        async move {
+            match read(number, Consistency::Strong).await {
+                // A shard without a leader still has its entries.
+                Err(_) => read(number, Consistency::Eventual).await,
+                found => found,
+            }
+        }
+    };
     for (_, progress) in join_all(table.shards.iter().map(progress))
         .await
         .into_iter()

@@ -7,12 +7,11 @@ use std::time::Duration;
 
 use api::internal::DescribeResponse;
 use coordination::{Coordination, registry};
-use environment::join_all;
 use model::{Table, codec};
-use tokio::time::timeout;
 use tracing::warn;
 
 use crate::core::admin::Admin;
+use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::directory::{TableEntry, nodes_of};
 
 /// How long a request waits for nodes that don't answer. The others have the same settings.
@@ -28,10 +27,13 @@ pub(crate) async fn check(
     if table.value.is_index() {
         return Ok(false);
     }
-    let id = Some(table.value.id);
-    let ask = |node| timeout(ANSWER_TIMEOUT, admin.data_nodes.describe(node, id, true));
-    let answers = join_all(nodes_of(&table.value).into_iter().map(ask)).await;
-    let answers: Vec<_> = answers.into_iter().flatten().flatten().collect();
+    let nodes = nodes_of(&table.value);
+    let question = Question::totals(Some(table.value.id)).within(ANSWER_TIMEOUT);
+    let answers = admin
+        .data_nodes
+        .ask(Purpose::Decision, &nodes, question)
+        .await;
+    let answers: Vec<_> = answers.into_values().flatten().collect();
     restore(store, table, &answers).await
 }
 

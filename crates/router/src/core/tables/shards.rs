@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::cover;
 use crate::core::admin::Admin;
+use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::data_nodes::describe::Answers;
 use crate::core::directory::{TableEntry, not_found, unavailable};
 use crate::core::placement::Cluster;
@@ -35,7 +36,11 @@ pub(crate) async fn move_replica(
         let snapshot = Arc::clone(&admin.directory.snapshot());
         let answers = admin
             .data_nodes
-            .describe_all(snapshot.live.clone(), Some(id.table))
+            .ask(
+                Purpose::Decision,
+                &snapshot.live,
+                Question::replicas(Some(id.table)),
+            )
             .await;
         check_move(&Cluster::new(&snapshot, &answers), id, shard, from, to).map_err(refused)?;
         let moving = Shard {
@@ -113,7 +118,14 @@ pub(crate) async fn recover(
             .keys()
             .copied()
             .collect_tree();
-        let answers = admin.data_nodes.describe_all(members, Some(id.table)).await;
+        let answers = admin
+            .data_nodes
+            .ask(
+                Purpose::Decision,
+                &members,
+                Question::replicas(Some(id.table)),
+            )
+            .await;
         let outdated = |rest: &str| {
             refused(format!(
                 "newer shards have replaced shard {}{rest}",
@@ -222,7 +234,10 @@ async fn serving(
     let number = id.number;
     let served = async {
         loop {
-            let answer = admin.data_nodes.describe(seed, Some(id.table), false).await;
+            let answer = admin
+                .data_nodes
+                .ask_one(Purpose::Decision, seed, Question::replicas(Some(id.table)))
+                .await;
             let mut replicas = answer.iter().flat_map(|answer| &answer.replicas);
             match replicas.find(|replica| replica.shard == number) {
                 Some(replica) if replica.state() == ReplicaState::Stopped => {

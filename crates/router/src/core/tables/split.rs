@@ -27,6 +27,7 @@ use self::planner::MAX_SPLITS;
 use super::cover;
 use super::shards::{available, find, record_rows, refused};
 use crate::core::admin::Admin;
+use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::data_nodes::describe::Answers;
 use crate::core::directory::TableEntry;
 use crate::core::placement::Cluster;
@@ -86,7 +87,11 @@ async fn drive(
         let snapshot = Arc::clone(&admin.directory.snapshot());
         let answers = admin
             .data_nodes
-            .describe_all(snapshot.live.clone(), Some(table.id))
+            .ask(
+                Purpose::Decision,
+                &snapshot.live,
+                Question::replicas(Some(table.id)),
+            )
             .await;
         let cluster = Cluster::new(&snapshot, &answers);
         let others = table
@@ -112,7 +117,10 @@ async fn drive(
 /// Asks all live nodes, and lists the children that serve.
 pub(crate) async fn list_children(admin: &Admin, table: TableId) -> Result<(), Error> {
     let live = admin.directory.snapshot().live.clone();
-    let answers = admin.data_nodes.describe_all(live, Some(table)).await;
+    let answers = admin
+        .data_nodes
+        .ask(Purpose::Decision, &live, Question::replicas(Some(table)))
+        .await;
     let entry = admin.directory.snapshot().by_id(table).cloned();
     match entry {
         Some(entry) => list(admin, &entry, &answers).await,

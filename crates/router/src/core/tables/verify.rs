@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::describe::{ReplicaReport, TableReport, Verification, describe};
 use crate::core::admin::Admin;
+use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::data_nodes::choice::Needs;
 use crate::core::data_nodes::policy::AfterSplit;
 use crate::core::data_nodes::run::{End, Request, Reread};
@@ -45,7 +46,7 @@ impl Admin {
         compare: bool,
         deadline: Instant,
     ) -> TableReport {
-        let mut report = describe(self, table).await;
+        let mut report = describe(self, table, deadline).await;
         if compare {
             verify(self, table, &mut report, deadline).await;
         }
@@ -218,7 +219,11 @@ async fn why_missed(
     index: u64,
 ) -> Option<&'static str> {
     let table = Some(TableId(request.table));
-    let answer = admin.data_nodes.describe(node, table, false).await.ok()?;
+    let answer = admin
+        .data_nodes
+        .ask_one(Purpose::Decision, node, Question::replicas(table))
+        .await
+        .ok()?;
     match answer.replicas.iter().find(|it| it.shard == request.shard) {
         None => Some("its node does not have the replica"),
         Some(it) if it.applied_index >= index => {

@@ -18,6 +18,7 @@ use model::{CollectTree as _, Table, TableId, TableState};
 use tokio::time::{Instant, timeout_at};
 
 use super::Transactions;
+use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::directory::read;
 use crate::core::session::Session;
 
@@ -69,9 +70,10 @@ impl Transactions {
         if !members.unreadable.is_empty() {
             return Ok(false);
         }
+        let nodes = members.entries.into_keys().collect_tree();
         let answers = self
             .data_nodes
-            .describe_all(members.entries.into_keys().collect_tree(), Some(table))
+            .ask(Purpose::Decision, &nodes, Question::replicas(Some(table)))
             .await;
         let silent = answers.values().filter(|answer| answer.is_err()).count();
         let bearable = if answers.len() > 2 { SILENT } else { 0 };

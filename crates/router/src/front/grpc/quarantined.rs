@@ -4,6 +4,7 @@
 //! that, and dropping one means deleting it afterwards.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ::dynamodb::access::Right;
@@ -18,6 +19,7 @@ use tokio::time::{Instant, sleep};
 
 use super::describe_table::description;
 use crate::core::admin::Admin;
+use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::database::Database;
 use crate::core::database::call::Call;
 use crate::core::directory::unavailable;
@@ -33,7 +35,9 @@ pub(crate) async fn list_quarantined(
     _request: ListQuarantinedRequest,
     call: Call<'_>,
 ) -> Result<ListQuarantinedResponse, Error> {
-    survey(database.admin(call, None, Right::Operator)?).await
+    let admin = database.admin(call, None, Right::Operator)?;
+    let known = Arc::clone(&admin.directory.snapshot());
+    survey(admin, Purpose::Report(&known)).await
 }
 
 pub(crate) async fn keep_quarantined(
@@ -43,7 +47,7 @@ pub(crate) async fn keep_quarantined(
 ) -> Result<TableDescription, Error> {
     let id = parse_id(&request.table_id)?;
     let admin = database.admin(call, None, Right::Operator)?;
-    let found = survey(admin).await?;
+    let found = survey(admin, Purpose::Decision).await?;
     let table = await_listed(admin, id, &found, call.deadline).await?;
     if !request.name.is_empty() && request.name != table.name.as_str() {
         let message = format!(
@@ -68,7 +72,7 @@ pub(crate) async fn drop_quarantined(
         return Err(Error::invalid("node", message));
     }
     let admin = database.admin(call, None, Right::Operator)?;
-    let found = survey(admin).await?;
+    let found = survey(admin, Purpose::Decision).await?;
     let table = await_listed(admin, id, &found, call.deadline).await?;
     let Some(quarantined) = found
         .tables
@@ -91,7 +95,7 @@ fn parse_id(text: &str) -> Result<TableId, Error> {
 }
 
 /// Asks all members for their quarantined replicas of tables that are not listed.
-async fn survey(admin: &Admin) -> Result<ListQuarantinedResponse, Error> {
+async fn survey(admin: &Admin, purpose: Purpose<'_>) -> Result<ListQuarantinedResponse, Error> {
     if !admin.directory.snapshot().complete {
         return Err(unavailable("the tables are not read yet"));
     }
@@ -102,7 +106,10 @@ async fn survey(admin: &Admin) -> Result<ListQuarantinedResponse, Error> {
         .keys()
         .copied()
         .collect_tree();
-    let answers = admin.data_nodes.describe_all(members, None).await;
+    let answers = admin
+        .data_nodes
+        .ask(purpose, &members, Question::replicas(None))
+        .await;
     let silent = answers.iter().filter(|(_, answer)| answer.is_err());
     let lost = by_table(&answers)
         .into_iter()

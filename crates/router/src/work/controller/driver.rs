@@ -17,8 +17,8 @@ use tracing::{debug, info, warn};
 use super::machine::{Controller, Effect, Event, Known, Patience};
 use super::{features, index_marks, relist, repair, splits};
 use crate::core::background::report;
+use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::data_nodes::choice::Needs;
-use crate::core::data_nodes::describe::about;
 use crate::core::data_nodes::policy::AfterSplit;
 use crate::core::data_nodes::run::{End, Request, Reread};
 use crate::core::database::Database;
@@ -237,8 +237,12 @@ impl Hands {
 
     async fn poll(&self, table: TableId, node: NodeId) -> Event {
         let known = Arc::clone(&self.database.directory.snapshot());
-        let (data_nodes, request) = (&self.database.data_nodes, about(Some(table), false));
-        match data_nodes.ask_by_any_way(&known, node, request).await {
+        let data_nodes = &self.database.data_nodes;
+        let question = Question::replicas(Some(table));
+        match data_nodes
+            .ask_one(Purpose::Report(&known), node, question)
+            .await
+        {
             Ok(answer) => {
                 let leads = answer.replicas.iter().filter(|replica| {
                     replica.table == table.0 && replica.state() == ReplicaState::Leader

@@ -36,7 +36,8 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::pace::Pace;
-use crate::core::data_nodes::describe::{Answers, about};
+use crate::core::data_nodes::ask::{Purpose, Question};
+use crate::core::data_nodes::describe::Answers;
 use crate::core::database::Database;
 use crate::core::database::call::Call;
 use crate::core::directory::{Snapshot, TableEntry, read, unavailable};
@@ -84,8 +85,10 @@ pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubte
         let has_orphans = tables().any(|entry| is_unnamed(&entry.value));
         let deletes_orphans = has_orphans && has_all_tables(session, &snapshot).await;
         let answers = if deletes_orphans {
-            let live = snapshot.live.clone();
-            database.data_nodes.describe_all(live, None).await
+            database
+                .data_nodes
+                .ask(Purpose::Decision, &snapshot.live, Question::replicas(None))
+                .await
         } else {
             Answers::new()
         };
@@ -134,11 +137,12 @@ pub(super) async fn collect_doubts(database: &Database, doubted: &Doubted) {
             continue;
         };
         // Every answer has all doubted tables. Naming a table saves the node some work.
-        let (known, request) = (&*snapshot, about(Some(table), true));
+        let purpose = Purpose::Report(&snapshot);
+        let question = Question::totals(Some(table));
         let mut questions = Vec::new();
         for &node in &snapshot.live {
             questions.push(async move {
-                let answer = database.data_nodes.ask_by_any_way(known, node, request);
+                let answer = database.data_nodes.ask_one(purpose, node, question);
                 if let Ok(answer) = answer.await {
                     let tables = answer.doubted_tables.into_iter().map(TableId);
                     doubted.lock().extend(tables);
@@ -319,7 +323,10 @@ async fn exists(database: &Database, session: &Session, id: TableId) -> Result<b
         return Ok(is_alive(&found.value));
     }
     let live = database.directory.snapshot().live.clone();
-    let answers = database.data_nodes.describe_all(live, Some(id)).await;
+    let answers = database
+        .data_nodes
+        .ask(Purpose::Decision, &live, Question::replicas(Some(id)))
+        .await;
     Ok(is_held(&answers, id) || answers.values().any(Result::is_err))
 }
 

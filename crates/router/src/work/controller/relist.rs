@@ -32,6 +32,7 @@ use tracing::{debug, warn};
 use super::features::Doubted;
 use super::index_marks::MARKED;
 use super::pace::Pace;
+use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::database::Database;
 use crate::core::directory::read;
 use crate::core::session::Session;
@@ -90,7 +91,10 @@ async fn look(
     let Some(cluster) = registry::read_cluster(store).await? else {
         return Ok(());
     };
-    let answers = database.data_nodes.describe_all(live.clone(), None).await;
+    let answers = database
+        .data_nodes
+        .ask(Purpose::Decision, &live, Question::replicas(None))
+        .await;
     let mut lost = Vec::new();
     for (id, replicas) in by_table(&answers) {
         let listed = database.directory.snapshot().by_id(id).cloned();

@@ -25,7 +25,7 @@ use tracing::{debug, info};
 use self::planner::Planner;
 use super::pace::Pace;
 use crate::core::cluster::maintenance;
-use crate::core::data_nodes::describe::Looks;
+use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::database::Database;
 use crate::core::directory::TableEntry;
 use crate::core::placement::Cluster;
@@ -45,7 +45,7 @@ pub(super) async fn run(database: &Database, session: &Session) {
         .min(timing.replace_stopped_after)
         .min(timing.balance_every);
     let mut pace = Pace::new(&database.directory, PAUSE.0, longest);
-    let (mut holes, mut looks) = (BTreeSet::new(), Looks::default());
+    let mut holes = BTreeSet::new();
     loop {
         tokio::select! {
             biased;
@@ -62,7 +62,7 @@ pub(super) async fn run(database: &Database, session: &Session) {
         }
         let answers = database
             .data_nodes
-            .look(snapshot.live.clone(), None, &mut looks)
+            .ask(Purpose::Decision, &snapshot.live, Question::replicas(None))
             .await;
         let plan = planner.plan(begin.elapsed(), &mut Cluster::new(&snapshot, &answers));
         pace.looked_at(&snapshot);
@@ -97,7 +97,10 @@ async fn until_new_hole(database: &Database, known: &mut BTreeSet<(ShardId, Node
             continue;
         };
         let questions = snapshot.live.iter().copied().map(|node| async move {
-            let answer = database.data_nodes.describe(node, Some(table), true).await;
+            let answer = database
+                .data_nodes
+                .ask_one(Purpose::Decision, node, Question::totals(Some(table)))
+                .await;
             let checks = answer
                 .ok()
                 .and_then(|it| it.file_checks)

@@ -17,7 +17,7 @@ use super::features::soon;
 use super::pace::Pace;
 use crate::core::admin::Admin;
 use crate::core::background::reporter::{Reports, Splits};
-use crate::core::data_nodes::describe::Looks;
+use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::directory::Snapshot;
 use crate::core::placement::Cluster;
 use crate::core::tables::split::planner::{Plan, Planner};
@@ -51,7 +51,7 @@ pub(super) async fn run(admin: &Admin) {
     let mut pace = Pace::new(&admin.directory, PAUSE.0, longest);
     let (mut planner, mut drivers) = (Planner::new(split_bytes), JoinSet::new());
     let (begin, reporting) = (Instant::now(), Reporting(&admin.reports));
-    let (mut settle, mut looks) = (PAUSE.0, Looks::default());
+    let mut settle = PAUSE.0;
     loop {
         let mut ended = tokio::select! {
             biased;
@@ -79,7 +79,7 @@ pub(super) async fn run(admin: &Admin) {
         let tables = tables_with_work(admin, &snapshot).await;
         let mut plan = Plan::default();
         if !tables.is_empty() {
-            plan = look(admin, &tables, &mut planner, begin, &mut looks).await;
+            plan = look(admin, &tables, &mut planner, begin).await;
             pace.looked_at(&snapshot);
         } else if drivers.is_empty() {
             planner = Planner::new(split_bytes);
@@ -92,7 +92,7 @@ pub(super) async fn run(admin: &Admin) {
         for (id, work) in plan.start {
             let admin = admin.clone();
             drivers.spawn(async move {
-                let failure = driver::perform(&admin, id, work, looks).await.err();
+                let failure = driver::perform(&admin, id, work).await.err();
                 debug!(shard = %id, ?work, ?failure, "the driver of a split has ended");
                 (id, failure)
             });
@@ -124,13 +124,12 @@ async fn look(
     tables: &BTreeSet<TableId>,
     planner: &mut Planner,
     begin: Instant,
-    looks: &mut Looks,
 ) -> Plan {
     let snapshot = Arc::clone(&admin.directory.snapshot());
     let only = tables.first().copied().filter(|_| tables.len() == 1);
     let answers = admin
         .data_nodes
-        .look(snapshot.live.clone(), only, looks)
+        .ask(Purpose::Decision, &snapshot.live, Question::replicas(only))
         .await;
     for &table in tables {
         if let Some(entry) = snapshot.by_id(table)

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 use super::planner::{Work, ready};
 use crate::core::admin::Admin;
 use crate::core::background::backoff::Backoff;
-use crate::core::data_nodes::describe::Looks;
+use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::placement::Cluster;
 
 /// How long an obstacle may last once all replicas copy: at least, and at most. An election should
@@ -48,7 +48,6 @@ pub(super) struct Driver<'a> {
     /// All replicas have accepted the split, so it may happen even if this driver fails.
     pub(super) has_begun: bool,
     retire_wait: Duration,
-    looks: Looks,
 }
 
 /// Decides when an obstacle ends a split whose replicas copy. It may last as long as the copies have
@@ -72,16 +71,9 @@ impl Effort {
     }
 }
 
-/// Does the controller's work on one shard. The error says why the shard can't split. It goes on
-/// with the controller's `looks`, because one late answer ends a split that has not begun.
-pub(crate) async fn perform(
-    admin: &Admin,
-    id: ShardId,
-    work: Work,
-    looks: Looks,
-) -> Result<(), String> {
+/// Does the controller's work on one shard. The error says why the shard can't split.
+pub(crate) async fn perform(admin: &Admin, id: ShardId, work: Work) -> Result<(), String> {
     let mut driver = Driver::new(admin, id, None);
-    driver.looks = looks;
     match work {
         Work::Begin => {}
         Work::Continue(cut) => {
@@ -104,7 +96,6 @@ impl<'a> Driver<'a> {
             cut: None,
             has_begun: false,
             retire_wait: admin.options.timing.split_wait.0,
-            looks: Looks::default(),
         }
     }
 
@@ -162,7 +153,11 @@ impl<'a> Driver<'a> {
         let nodes = &snapshot.live & &shard.nodes.iter().copied().collect_tree();
         let answers = admin
             .data_nodes
-            .look(nodes, Some(id.table), &mut self.looks)
+            .ask(
+                Purpose::Decision,
+                &nodes,
+                Question::replicas(Some(id.table)),
+            )
             .await;
         let cluster = Cluster::new(&snapshot, &answers);
         if cluster.is_retired(id) {

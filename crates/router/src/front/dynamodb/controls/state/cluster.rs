@@ -18,6 +18,7 @@ use super::nodes::Nodes;
 use crate::core::admin::Admin;
 use crate::core::background::backoff::Backoff;
 use crate::core::background::shards::soon;
+use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::session::Session;
 
 /// The most items on a page of a scan.
@@ -165,7 +166,7 @@ impl Cluster {
             let answers = self
                 .admin()
                 .data_nodes
-                .describe_all(live.clone(), None)
+                .ask(Purpose::Decision, &live, Question::replicas(None))
                 .await;
             let mut applied = BTreeMap::new();
             for answer in answers.values().flatten() {

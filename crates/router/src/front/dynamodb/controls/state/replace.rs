@@ -29,6 +29,7 @@ use super::cluster::{Cluster, pauses, text};
 use super::image::{Match, TableImage};
 use crate::core::access::clearance::Judged;
 use crate::core::background::shards::soon;
+use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::directory::nodes_of;
 use crate::core::tables::create::{self, NewTable};
 use crate::core::tables::{Wait, delete};
@@ -316,7 +317,13 @@ async fn finish_shards(
 async fn until_led(cluster: &Cluster, table: &Table) -> Result<(), String> {
     let (nodes, mut pauses) = (&cluster.admin().data_nodes, pauses());
     loop {
-        let answers = nodes.describe_all(nodes_of(table), Some(table.id)).await;
+        let answers = nodes
+            .ask(
+                Purpose::Decision,
+                &nodes_of(table),
+                Question::replicas(Some(table.id)),
+            )
+            .await;
         let replicas = answers.values().flatten().flat_map(|it| &it.replicas);
         if replicas
             .filter(|it| it.state() == ReplicaState::Leader)
