@@ -1,4 +1,4 @@
-//! Recognises troubles in the texts that data nodes report. Older releases use the same words, so
+//! Recognises troubles in the texts that servers report. Older releases use the same words, so
 //! this also works during an upgrade.
 
 use crate::v1::FileChecks;
@@ -11,6 +11,11 @@ pub const DISK_NEARLY_FULL: &str = "the disk is nearly full";
 /// Whether a node with this trouble refuses puts.
 pub fn lacks_room(trouble: &str) -> bool {
     trouble.contains(DISK_FULL) || trouble.contains(DISK_NEARLY_FULL)
+}
+
+/// The reason that `ok-to-stop` gives for a name that it does not know.
+pub fn unknown_machine(name: &str) -> String {
+    format!("there is no data node or machine {name:?}: see list-nodes")
 }
 
 /// Why a running node would fail at its next start. `warnings` are those about its security.

@@ -2569,6 +2569,24 @@ catalogue! {
         needs: "a node that is down",
         caught_by: Test("router"),
     }
+    StopCountsStuckVoter "stop-counts-stuck-voter" {
+        mistake: "`ok-to-stop` counts a voter that reports stuck parts.",
+        violates: "a rolling restart stops no shard",
+        needs: "a stuck node whose replicas look sound",
+        caught_by: Test("router"),
+    }
+    StopAssumesSilence "stop-assumes-silence" {
+        mistake: "`ok-to-stop` lets a node stop unchecked although a relay may reach it.",
+        violates: "a rolling restart stops no shard",
+        needs: "a node that misses one question, and would not start again",
+        caught_by: Test("router"),
+    }
+    StopTakesSilentForDown "stop-takes-silent-for-down" {
+        mistake: "`ok-to-stop` does not check the shards of a silent node.",
+        violates: "a rolling restart stops no shard",
+        needs: "a silent node that still votes, beside a weak one",
+        caught_by: Test("router"),
+    }
     StopIgnoresLinks "stop-ignores-links" {
         mistake: "`ok-to-stop` counts voters that can't reach each other.",
         violates: "a rolling restart stops no shard",

@@ -139,9 +139,10 @@ function drain(node, changed) {
 function askToStop(node) {
   const effect = "Checks that every shard and ZooKeeper keep a majority without this machine. It stops nothing.";
   ask({ title: `May ${node.address} stop?`, submit: "Check", onlyReads: true }, [h("p", {}, effect)], async () => {
-    const { ok, reasons } = await call("ok-to-stop", { nodes: [node.id] });
+    const { ok, reasons, warnings } = await call("ok-to-stop", { nodes: [node.id] });
     if (!ok) throw new Error(`Don't stop it now: ${reasons.join("; ")}.`);
-    toast(`${node.address} may stop now.`);
+    const warning = warnings.length ? ` Warning: ${warnings.join("; ")}.` : "";
+    toast(`${node.address} may stop now.${warning}`);
   });
 }
 

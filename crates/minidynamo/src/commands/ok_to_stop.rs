@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use api::symptoms;
 use api::v1::{NodeStatus, OkToStopRequest, OkToStopResponse, StatusResponse};
+use model::NodeId;
 use model::address::host_of;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
@@ -15,7 +16,7 @@ use crate::{duration, output};
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
 const EXAMPLES: &str = "\
-Exit codes: 0 yes, 1 no. Any other one also means no.
+Exit codes: 0 yes, 1 no. Any other one also means no. An unknown name gets a no at once, even with --wait.
 
 Examples:
   minidynamo ok-to-stop 10.0.0.1 --wait --hold 30m && ssh 10.0.0.1 reboot
@@ -66,7 +67,9 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
         let answer = ask(&request, context).await;
         let reason = match &answer {
             _ if args.wait.is_none_or(|it| begun.elapsed() >= it) => break answer?,
-            Ok(answer) if !answer.ok => answer.reasons.join("; "),
+            Ok(answer) if !answer.ok && unknown_name(args, answer).is_none() => {
+                answer.reasons.join("; ")
+            }
             // No router can be reached.
             Err(failure) if failure.exit == 5 => failure.message.clone(),
             _ => break answer?,
@@ -77,23 +80,43 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
         }
         sleep(ASK_EVERY).await;
     };
+    for warning in &answer.warnings {
+        output::remark(&format!("warning: {warning}"));
+    }
     if context.json() {
         output::print(&document(&answer))?;
     } else if answer.ok {
         output::print(&format!("yes: {} may stop", args.nodes.join(", ")))?;
     }
     if answer.ok {
-        Ok(())
-    } else {
-        Err(Failure::new(format!(
-            "don't stop now: {}",
-            answer.reasons.join("; ")
-        )))
+        return Ok(());
     }
+    let reasons = answer.reasons.join("; ");
+    let hint = match unknown_name(args, &answer) {
+        Some(name) if args.wait.is_some() && is_duration(name) => {
+            format!(". To limit the wait, write --wait={name}")
+        }
+        _ => String::new(),
+    };
+    Err(Failure::new(format!("don't stop now: {reasons}{hint}")))
+}
+
+/// The argument that names no machine. Waiting would not correct it.
+fn unknown_name<'a>(args: &'a Args, answer: &OkToStopResponse) -> Option<&'a str> {
+    let mut names = args.nodes.iter().map(String::as_str);
+    names.find(|name| answer.reasons.contains(&symptoms::unknown_machine(name)))
+}
+
+fn is_duration(name: &str) -> bool {
+    duration::parse_positive(name).is_ok() && name.parse::<NodeId>().is_err()
 }
 
 pub(crate) fn document(answer: &OkToStopResponse) -> String {
-    output::json::render(&json!({"ok": answer.ok, "reasons": answer.reasons}))
+    output::json::render(&json!({
+        "ok": answer.ok,
+        "reasons": answer.reasons,
+        "warnings": answer.warnings,
+    }))
 }
 
 /// Whether the router's release lacks the call.
@@ -136,6 +159,7 @@ async fn ask(request: &OkToStopRequest, context: &Context) -> Result<OkToStopRes
     Ok(OkToStopResponse {
         ok: reasons.is_empty(),
         reasons,
+        warnings: Vec::new(),
     })
 }
 
@@ -155,9 +179,7 @@ fn obstacle_in(status: &StatusResponse, names: &[String]) -> Option<String> {
         .iter()
         .partition(|it| host_of(&it.address) == host);
     if chosen.is_empty() && own.is_empty() {
-        return Some(format!(
-            "there is no data node or machine {name:?}: see list-nodes"
-        ));
+        return Some(symptoms::unknown_machine(name));
     } else if !status.outdated.is_empty() {
         return Some(status.outdated.clone());
     } else if staying.iter().any(|it| !it.trouble.is_empty())

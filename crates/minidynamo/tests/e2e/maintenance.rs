@@ -17,6 +17,12 @@ async fn the_cluster_says_what_is_safe() {
     cli.run(&["ok-to-stop", "127.0.0.1"])
         .await
         .assert_failed(1, "ZooKeeper would keep only 0 of 1");
+    cli.run(&["ok-to-stop", "misspelt", "--wait"])
+        .await
+        .assert_failed(1, "no data node or machine");
+    cli.run(&["ok-to-stop", &first, "--wait", "10m"])
+        .await
+        .assert_failed(1, "write --wait=10m");
     cli.ok(&["ok-to-stop", &first, "--wait", "--hold=1h", "--owner=ada"])
         .await;
     cli.run(&["ok-to-stop", &second])
@@ -91,4 +97,22 @@ async fn the_cluster_says_what_is_safe() {
     answers("/health/ready", " 200 ").await;
     cluster.nodes[2].resume();
     answers("/health/serving", " 200 ").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_frozen_node_may_stop_with_a_warning() {
+    let cluster = ClusterOptions::new(3, 1)
+        .session_timeout("40s")
+        .start()
+        .await;
+    let cli = cluster.cli();
+    cli.ok(&["create-table", "people"]).await;
+    let frozen = cluster.nodes[0].address().replace("http://", "");
+    cluster.nodes[0].pause();
+    let answer = cli.run(&["ok-to-stop", &frozen, "--wait"]).await;
+    assert_eq!(answer.code, 0, "{answer:?}");
+    assert!(
+        answer.stderr.contains("its next start is unchecked"),
+        "{answer:?}"
+    );
 }

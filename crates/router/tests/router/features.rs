@@ -1,5 +1,6 @@
 //! Indexes, streams, expiry and backups, through DynamoDB's protocol.
 
+mod asking;
 mod backups;
 mod batches;
 mod creation;

@@ -4,6 +4,7 @@
 //! once its machines have stopped, because the next check sees that. Older releases never read its
 //! znode, so it needs no level.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use api::v1::OkToStopRequest;
@@ -11,10 +12,11 @@ use api::{Error, Reason};
 use coordination::records::{MaintenanceRecord, Record as _};
 use coordination::tree::Node;
 use coordination::{Coordination, CreateMode, Server};
+use environment::join_all;
 use model::{CollectTree as _, NodeId};
 use tokio::time::{Instant, timeout_at};
 
-use super::stopping::{Machines, is_current};
+use super::stopping::{Machines, Verdict, is_current};
 use crate::core::admin::Admin;
 use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::data_nodes::describe::Answers;
@@ -25,6 +27,8 @@ const LONGEST_HOLD_MILLIS: u64 = 24 * 3_600_000;
 const MOST_NAMES: usize = 1000;
 const MAX_NAME_BYTES: usize = 300;
 const MOST_REASONS: usize = 20;
+/// A node that has not answered gets this many usual timeouts, before it counts as silent.
+const SILENT_AFTER_TIMEOUTS: u32 = 4;
 
 /// The hold, and what the nodes and ZooKeeper's servers have answered since it was read.
 struct Look {
@@ -36,7 +40,11 @@ struct Look {
 }
 
 impl Look {
-    async fn take(admin: &Admin, store: &dyn Coordination) -> Result<Self, Error> {
+    async fn take(
+        admin: &Admin,
+        store: &dyn Coordination,
+        deadline: Instant,
+    ) -> Result<Self, Error> {
         read::sync(store).await.map_err(unavailable)?;
         let (hold, version) = read::maintenance(store).await.map_err(unavailable)?;
         let known = Arc::clone(&admin.directory.snapshot());
@@ -44,10 +52,10 @@ impl Look {
             return Err(unavailable("this router has not read it yet"));
         }
         let nodes = known.members.keys().copied().collect_tree();
-        let answers =
-            admin
-                .data_nodes
-                .ask(Purpose::Report(&known), &nodes, Question::replicas(None));
+        let question = Question::replicas(None).before(deadline);
+        let answers = admin
+            .data_nodes
+            .ask(Purpose::Report(&known), &nodes, question);
         let (answers, servers) =
             futures::join!(answers, admin.options.coordination.check_servers());
         let snapshot = Arc::clone(&admin.directory.snapshot());
@@ -179,60 +187,97 @@ fn validate(request: &OkToStopRequest) -> Result<(), Error> {
     }
 }
 
-/// Returns why the machines must not stop. Empty if they may.
 pub(crate) async fn ok_to_stop(
     admin: &Admin,
     request: &OkToStopRequest,
     deadline: Instant,
-) -> Result<Vec<String>, Error> {
+) -> Result<Verdict, Error> {
     validate(request)?;
-    let mut reasons = match timeout_at(deadline, Box::pin(decide(admin, request))).await {
-        Ok(Ok(reasons)) => reasons,
-        Ok(Err(_)) => {
-            vec!["ZooKeeper can't be reached, and no process starts without it".to_owned()]
-        }
-        Err(_) => vec!["the check did not end in time".to_owned()],
+    let mut verdict = match timeout_at(deadline, Box::pin(decide(admin, request, deadline))).await {
+        Ok(Ok(verdict)) => verdict,
+        Ok(Err(_)) => Verdict::no("ZooKeeper can't be reached, and no process starts without it"),
+        Err(_) => Verdict::no("the check did not end in time"),
     };
-    reasons.truncate(MOST_REASONS);
-    Ok(reasons)
+    verdict.reasons.truncate(MOST_REASONS);
+    Ok(verdict)
 }
 
-async fn decide(admin: &Admin, request: &OkToStopRequest) -> Result<Vec<String>, Error> {
+/// Asks these nodes again with more time, and returns those that nobody reaches. The others get longer
+/// timeouts if they are slow. `None` if there is no node to ask, or no time for that and further looks.
+async fn find_silent(
+    admin: &Admin,
+    known: &Snapshot,
+    nodes: BTreeSet<NodeId>,
+    deadline: Instant,
+) -> Option<BTreeSet<NodeId>> {
+    let usual = admin.options.timing.describe_timeout;
+    let left = deadline.saturating_duration_since(Instant::now());
+    let limit = (SILENT_AFTER_TIMEOUTS * usual).min(left / 3);
+    if nodes.is_empty() || limit < usual {
+        return None;
+    }
+    let check = |node| async move {
+        let is_silent = admin.data_nodes.is_silent(known, node, limit).await;
+        is_silent.then_some(node)
+    };
+    let silent = join_all(nodes.into_iter().map(check)).await;
+    Some(silent.into_iter().flatten().collect_tree())
+}
+
+async fn decide(
+    admin: &Admin,
+    request: &OkToStopRequest,
+    deadline: Instant,
+) -> Result<Verdict, Error> {
     let session = admin.sessions.connected()?;
     let (store, wants_hold) = (&*session.store, request.hold_millis > 0);
+    let mut silent = BTreeSet::new();
+    let mut has_asked_again = false;
     loop {
-        let look = Look::take(admin, store).await?;
+        let look = Look::take(admin, store, deadline).await?;
         let (cluster, hold, now) = (look.cluster(), &look.hold, admin.now_millis());
         let machines = match Machines::named(&request.nodes, &cluster, &look.servers) {
             Ok(machines) => machines,
-            Err(unknown) => return Ok(vec![unknown]),
+            Err(unknown) => return Ok(Verdict::no(unknown)),
         };
         let is_held = is_active(hold, &cluster, now);
         let is_own =
             hold.addresses == machines.addresses && (!wants_hold || hold.owner == request.owner);
         if is_held && !is_own && !mutant!(StopIgnoresHold) {
-            return Ok(vec![describe(hold)]);
+            return Ok(Verdict::no(describe(hold)));
+        }
+        let verdict = machines.judge(&cluster, &look.servers, &silent);
+        let unheard = machines.unheard(&cluster, &verdict);
+        if !has_asked_again
+            && let Some(found) = find_silent(admin, &look.snapshot, unheard, deadline).await
+        {
+            silent = found;
+            has_asked_again = true;
+            // The other nodes' answers are old by now.
+            continue;
         }
         // A caller that waits for a yes must not keep the hold from the one that mends the cause.
-        let reasons = machines.obstacles(&cluster, &look.servers);
-        if !wants_hold || !is_held && !reasons.is_empty() {
-            return Ok(reasons);
+        if !wants_hold || !is_held && !verdict.is_yes() {
+            return Ok(verdict);
         }
         let taken = look.hold_for(&machines, request, now);
         let Some(version) = write(store, &taken, look.version).await? else {
             continue;
         };
-        let second = Look::take(admin, store).await?;
+        let second = Look::take(admin, store, deadline).await?;
         let cluster = second.cluster();
-        let mut reasons = machines.obstacles(&cluster, &second.servers);
+        let mut verdict = machines.judge(&cluster, &second.servers, &silent);
         if !is_active(&taken, &cluster, admin.now_millis()) {
-            reasons.push("the hold has ended during the check".to_owned());
+            verdict.warnings.clear();
+            verdict
+                .reasons
+                .push("the hold has ended during the check".to_owned());
         }
         // After a renewal it stays, because the earlier yes may be in use.
-        if !reasons.is_empty() && !is_held {
+        if !verdict.is_yes() && !is_held {
             write(store, &MaintenanceRecord::default(), Some(version)).await?;
         }
-        return Ok(reasons);
+        return Ok(verdict);
     }
 }
 
@@ -241,7 +286,7 @@ pub(crate) async fn release(admin: &Admin, owner: &str, deadline: Instant) -> Re
     let session = admin.sessions.connected()?;
     let released = async {
         loop {
-            let look = Look::take(admin, &*session.store).await?;
+            let look = Look::take(admin, &*session.store, deadline).await?;
             let is_held = is_active(&look.hold, &look.cluster(), admin.now_millis());
             if is_held && look.hold.owner != owner {
                 let message = format!("{}: give that name as --owner", describe(&look.hold));

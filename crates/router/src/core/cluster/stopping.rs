@@ -20,6 +20,27 @@ pub(super) struct Machines {
     pub(super) addresses: BTreeSet<String>,
 }
 
+/// Whether machines may stop.
+pub(crate) struct Verdict {
+    /// Why they must not stop now. Empty if they may.
+    pub(crate) reasons: Vec<String>,
+    /// With a yes: what could not be checked.
+    pub(crate) warnings: Vec<String>,
+}
+
+impl Verdict {
+    pub(super) fn no(reason: impl Into<String>) -> Self {
+        Self {
+            reasons: vec![reason.into()],
+            warnings: Vec::new(),
+        }
+    }
+
+    pub(crate) fn is_yes(&self) -> bool {
+        self.reasons.is_empty()
+    }
+}
+
 impl Machines {
     /// Each name is a node's id or address, or a host. The error says which one is unknown.
     pub(super) fn named(
@@ -42,9 +63,7 @@ impl Machines {
                 }
             }
             if !is_known {
-                return Err(format!(
-                    "there is no data node or machine {name:?}: see list-nodes"
-                ));
+                return Err(symptoms::unknown_machine(name));
             }
         }
         // A machine on which another node stays does not stop.
@@ -62,17 +81,57 @@ impl Machines {
         Ok(found)
     }
 
-    /// Why they must not stop now. Empty if they may.
-    pub(super) fn obstacles(&self, cluster: &Cluster<'_>, servers: &[Server]) -> Vec<String> {
+    /// The `silent` nodes have answered neither the router nor a relay, although they had extra time.
+    pub(super) fn judge(
+        &self,
+        cluster: &Cluster<'_>,
+        servers: &[Server],
+        silent: &BTreeSet<NodeId>,
+    ) -> Verdict {
+        let reasons = self.obstacles(cluster, servers, silent);
+        let mut warnings = Vec::new();
+        if reasons.is_empty() {
+            for &node in self
+                .nodes
+                .iter()
+                .filter(|it| cluster.answer(**it).is_none())
+            {
+                let name = name_of(cluster, node);
+                warnings.push(format!(
+                    "{name} does not answer, so its next start is unchecked"
+                ));
+            }
+        }
+        Verdict { reasons, warnings }
+    }
+
+    /// The nodes that have not answered, and whose answer could change the verdict.
+    pub(super) fn unheard(&self, cluster: &Cluster<'_>, verdict: &Verdict) -> BTreeSet<NodeId> {
+        let mut nodes = self.nodes.clone();
+        if !verdict.is_yes() {
+            nodes.extend(&cluster.snapshot.live);
+        }
+        nodes.retain(|it| cluster.answer(*it).is_none());
+        nodes
+    }
+
+    fn obstacles(
+        &self,
+        cluster: &Cluster<'_>,
+        servers: &[Server],
+        silent: &BTreeSet<NodeId>,
+    ) -> Vec<String> {
+        // A silent node that is still in ZooKeeper may vote.
         let running: BTreeSet<_> = self
             .nodes
             .iter()
             .copied()
             .filter(|it| !is_down(cluster, *it))
+            .filter(|it| !(silent.contains(it) && mutant!(StopTakesSilentForDown)))
             .collect_tree();
         let mut reasons: Vec<_> = running
             .iter()
-            .filter_map(|it| start_obstacle(cluster, *it))
+            .filter_map(|it| start_obstacle(cluster, *it, silent.contains(it)))
             .collect();
         reasons.extend(self.zookeeper_obstacle(cluster, servers));
         let mut shards = BTreeMap::new();
@@ -150,9 +209,13 @@ fn name_of(cluster: &Cluster<'_>, node: NodeId) -> String {
         .map_or_else(|| node.to_string(), |it| it.address.clone())
 }
 
-fn start_obstacle(cluster: &Cluster<'_>, node: NodeId) -> Option<String> {
+fn start_obstacle(cluster: &Cluster<'_>, node: NodeId, is_silent: bool) -> Option<String> {
     let name = name_of(cluster, node);
     let Some(answer) = cluster.answer(node) else {
+        // Only a restart mends a node that hangs.
+        if is_silent || mutant!(StopAssumesSilence) {
+            return None;
+        }
         return Some(format!("{name} is still in ZooKeeper, but does not answer"));
     };
     let why = symptoms::start_obstacle(answer.file_checks.as_ref(), &answer.security_warnings)?;
@@ -175,11 +238,15 @@ fn weakness(
     id: ShardId,
     group: &Configuration,
     voter: &Member,
-) -> Option<&'static str> {
+) -> Option<String> {
     let node = NodeId(voter.node);
     let Some(answer) = cluster.answer(node) else {
-        return (!mutant!(StopCountsSilentVoter)).then_some("does not answer");
+        return (!mutant!(StopCountsSilentVoter)).then(|| "does not answer".to_owned());
     };
+    // Its replicas may look sound, but it can end itself at any moment.
+    if !answer.stuck.is_empty() && !mutant!(StopCountsStuckVoter) {
+        return Some(format!("is stuck ({})", answer.stuck.join(", ")));
+    }
     // Of two members on one node, only the new one runs.
     let newest = group
         .learner
@@ -190,16 +257,16 @@ fn weakness(
         .replica(id, node)
         .filter(|_| newest.is_none_or(|it| it == voter))
     else {
-        return Some("lacks its replica");
+        return Some("lacks its replica".to_owned());
     };
     if cluster.is_unsound(id, node) || !cluster.works(id, node) || !replica.detail.is_empty() {
-        Some("has a damaged replica")
+        Some("has a damaged replica".to_owned())
     } else if symptoms::lacks_room(&answer.trouble) {
-        Some("has too little free disk space")
+        Some("has too little free disk space".to_owned())
     } else if !is_current(replica) {
-        Some("has not caught up")
+        Some("has not caught up".to_owned())
     } else if cluster.is_splitting(id) && replica.copy.is_none() {
-        Some("lacks its copy for a split")
+        Some("lacks its copy for a split".to_owned())
     } else {
         None
     }

@@ -93,7 +93,13 @@ impl DataNodes {
         let mut missing = nodes.clone();
         missing.retain(|node| !answers.get(node).is_some_and(Result::is_ok));
         if !missing.is_empty() && !has_each_shard(&answers, tables) {
-            answers.extend(self.ask_each(purpose, &missing, question).await);
+            // The router may not know yet how slow they are, and their items must not count as none.
+            let longest = missing.iter().map(|&node| self.limit(node, question.wait));
+            let longest = longest.fold(2 * self.timing.describe_timeout, Duration::max);
+            answers.extend(
+                self.ask_each(purpose, &missing, question.within(longest))
+                    .await,
+            );
         }
         answers
     }

@@ -14,10 +14,11 @@ pub(crate) async fn ok_to_stop(
     call: Call<'_>,
 ) -> Result<v1::OkToStopResponse, Error> {
     let admin = database.admin(call, None, Right::Operator)?;
-    let reasons = maintenance::ok_to_stop(admin, &request, call.deadline).await?;
+    let verdict = maintenance::ok_to_stop(admin, &request, call.deadline).await?;
     Ok(v1::OkToStopResponse {
-        ok: reasons.is_empty(),
-        reasons,
+        ok: verdict.is_yes(),
+        reasons: verdict.reasons,
+        warnings: verdict.warnings,
     })
 }
 

@@ -12,7 +12,7 @@ use environment::{Incoming, Network, Socket, Tcp};
 use futures::future::BoxFuture;
 use futures::stream;
 use locks::{Mutex, watch};
-use model::{Command, Operation, ShardId, TableId};
+use model::{Command, NodeId, Operation, ShardId, TableId};
 use tokio::io::{copy_bidirectional, duplex};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -85,6 +85,10 @@ struct Shared {
     silent: watch::Sender<Option<String>>,
     /// The address of a node to which routers can't connect.
     unreachable: Mutex<String>,
+    /// The address of a node that answers no router's request for a description.
+    undescribed: Mutex<String>,
+    /// The id of a node that answers no relayed one.
+    unrelayed: AtomicU64,
     ignores_relay_to: AtomicBool,
     describes_late: AtomicBool,
     hides_splits: AtomicBool,
@@ -102,6 +106,8 @@ impl Default for Relay {
             last_asked: watch::Sender::default(),
             silent: watch::Sender::default(),
             unreachable: Mutex::default(),
+            undescribed: Mutex::default(),
+            unrelayed: AtomicU64::new(0),
             ignores_relay_to: AtomicBool::new(false),
             describes_late: AtomicBool::new(false),
             hides_splits: AtomicBool::new(false),
@@ -143,6 +149,16 @@ impl Relay {
     /// From now on, a description of replicas takes longer than routers usually wait.
     pub fn describe_late(&self) {
         self.0.describes_late.store(true, Ordering::SeqCst);
+    }
+
+    /// From now on, the node at this address keeps its connections, but sends routers no description.
+    pub fn hold_descriptions(&self, address: String) {
+        *self.0.undescribed.lock() = address;
+    }
+
+    /// From now on, no other node gets a description of this one.
+    pub fn hold_relayed_descriptions(&self, node: NodeId) {
+        self.0.unrelayed.store(node.0, Ordering::SeqCst);
     }
 
     /// From now on, the nodes name no table whose splits the controller should finish.
@@ -265,6 +281,13 @@ impl DataNode for Passage {
     ) -> Results<internal::DescribeResponse> {
         if self.shared.ignores_relay_to.load(Ordering::SeqCst) {
             request.get_mut().relay_to = 0;
+        }
+        let is_held = match request.get_ref().relay_to {
+            0 => *self.shared.undescribed.lock() == self.address,
+            node => self.shared.unrelayed.load(Ordering::SeqCst) == node,
+        };
+        if is_held {
+            return std::future::pending().await;
         }
         let has_replicas = !request.get_ref().totals_only;
         if has_replicas && self.shared.describes_late.load(Ordering::SeqCst) {

@@ -17,6 +17,7 @@ struct World {
     snapshot: Snapshot,
     answers: Answers,
     servers: Vec<Server>,
+    silent: BTreeSet<NodeId>,
 }
 
 fn member(node: u64) -> Member {
@@ -105,7 +106,10 @@ impl World {
         let machines = Machines::named(&names, &cluster, &self.servers);
         let said = machines.map_or_else(
             |it| it,
-            |it| it.obstacles(&cluster, &self.servers).join("; "),
+            |it| {
+                it.obstacles(&cluster, &self.servers, &self.silent)
+                    .join("; ")
+            },
         );
         assert!(
             said.contains(expected) && said.is_empty() == expected.is_empty(),
@@ -118,7 +122,11 @@ type Case = (fn(&mut World), &'static str);
 
 #[test]
 fn only_the_weak_voter_may_stop() {
-    let cases: [Case; 9] = [
+    let cases: [Case; 10] = [
+        (
+            |it| it.node(3).stuck = vec!["reads".into()],
+            "m3:7500 is stuck (reads)",
+        ),
         (|it| it.kill(3), "m3:7500 does not answer"),
         (|it| it.replica(3).behind = true, "not caught up"),
         (|it| it.replica(3).leader = 0, "not caught up"),
@@ -173,6 +181,11 @@ fn counting_a_weak_voter_is_noticed() {
         "does not answer",
     );
     assert_noticed(
+        Mutant("StopCountsStuckVoter"),
+        only_the_weak_voter_may_stop,
+        "is stuck",
+    );
+    assert_noticed(
         Mutant("StopIgnoresLinks"),
         only_the_weak_voter_may_stop,
         "reach each other",
@@ -181,11 +194,7 @@ fn counting_a_weak_voter_is_noticed() {
 
 #[test]
 fn what_is_unknown_or_would_not_start_gets_a_no() {
-    let cases: [Case; 4] = [
-        (
-            |it| drop(it.answers.remove(&NodeId(2))),
-            "still in ZooKeeper",
-        ),
+    let cases: [Case; 3] = [
         (|it| it.kill(1), "no leader"),
         (
             |it| it.node(2).security_warnings = vec![api::STALE_KEYS.into()],
@@ -208,6 +217,27 @@ fn what_is_unknown_or_would_not_start_gets_a_no() {
     }
     World::new().says("m1 m", "no data node or machine");
     World::new().says("m1 m2", "too few replicas");
+}
+
+#[test]
+fn a_node_that_nobody_reaches_may_stop_if_its_shards_are_safe() {
+    let mut world = World::new();
+    world.answers.remove(&NodeId(2));
+    world.says("m2", "still in ZooKeeper");
+    world.silent.insert(NodeId(2));
+    world.says("m2", "");
+    world.says("m3", "m2:7500 does not answer");
+    world.replica(3).behind = true;
+    world.says("m2", "m3:7500 has not caught up");
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn a_careless_yes_for_a_silent_node_is_noticed() {
+    use mutants::{Mutant, assert_noticed};
+    let test = a_node_that_nobody_reaches_may_stop_if_its_shards_are_safe;
+    assert_noticed(Mutant("StopAssumesSilence"), test, "still in ZooKeeper");
+    assert_noticed(Mutant("StopTakesSilentForDown"), test, "has not caught up");
 }
 
 #[test]
