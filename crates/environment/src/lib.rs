@@ -40,7 +40,8 @@ pub use memory::{
     Arrived, CALL_BYTES, Held, Memory, MessageLimits, Messages, Refusal, SLOWEST, WINDOW,
 };
 pub use network::{
-    Connection, Incoming, Listen, Network, Protection, Socket, Stream, Tcp, UntilStopped, look_up,
+    Connection, Incoming, Listen, Network, Protection, Resolved, Socket, Stream, Tcp, UntilStopped,
+    look_up, resolve,
 };
 pub use offload::{Offload, Panicked};
 pub use scheduler::{

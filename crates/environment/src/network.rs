@@ -22,7 +22,7 @@ use connections::Accepted;
 use lingering::Lingering;
 
 pub use connections::Connection;
-pub use names::look_up;
+pub use names::{Resolved, look_up, resolve};
 pub use tcp::Tcp;
 
 /// Opens and accepts connections.

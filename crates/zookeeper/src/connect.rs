@@ -52,7 +52,14 @@ pub(super) async fn connect(options: &ConnectOptions) -> Result<Connected, Error
         refused = attempts.doubt() => Err(refused),
     }?;
     let servers = options.servers().unwrap_or_default();
-    let client = nearest::choose(client, &servers, || attempts.once(), deadline).await;
+    let client = nearest::choose(
+        client,
+        options.resolver,
+        &servers,
+        || attempts.once(),
+        deadline,
+    )
+    .await;
     Ok(Connected { client, root_bytes })
 }
 
@@ -127,7 +134,9 @@ impl Attempts<'_> {
         match &self.tls {
             None => {
                 let hosts = match self.options.servers() {
-                    Ok(servers) => answering_first(self.hosts, servers).await,
+                    Ok(servers) => {
+                        answering_first(self.options.resolver, self.hosts, servers).await
+                    }
                     Err(_) => self.hosts.to_owned(),
                 };
                 connector.connect(&hosts).await

@@ -39,6 +39,7 @@ use locks::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 use zookeeper_client as zk;
 
+pub use crate::addresses::{Addresses, Resolver};
 pub use crate::credentials::Credentials;
 pub use crate::monitor::ServerMonitor;
 pub use crate::options::ConnectOptions;

@@ -13,7 +13,7 @@ use futures::stream;
 use tokio::time::{Instant, timeout_at};
 use zookeeper_client as zk;
 
-use crate::addresses::accepts_within;
+use crate::addresses::{Resolver, accepts_within};
 
 /// A shorter round trip is good enough.
 const DISTANT: Duration = Duration::from_millis(5);
@@ -27,6 +27,7 @@ const READS: usize = 3;
 /// Returns `first`, or a session from `open` whose server is nearer.
 pub(super) async fn choose<F: Future<Output = Result<zk::Client, Error>>>(
     first: zk::Client,
+    resolver: Resolver,
     servers: &[(String, u16)],
     open: impl Fn() -> F,
     deadline: Instant,
@@ -37,7 +38,7 @@ pub(super) async fn choose<F: Future<Output = Result<zk::Client, Error>>>(
     let mut best = first;
     let search = async {
         let mut least = round_trip(&best).await;
-        if least < DISTANT || !only_some_accept(servers, least / 2).await {
+        if least < DISTANT || !only_some_accept(resolver, servers, least / 2).await {
             return;
         }
         let another = |_| async {
@@ -73,7 +74,7 @@ async fn round_trip(client: &zk::Client) -> Duration {
 }
 
 /// If all servers accept a connection in this time, the session's server is busy and not distant.
-async fn only_some_accept(servers: &[(String, u16)], time: Duration) -> bool {
-    let accepted = join_all(servers.iter().map(|it| accepts_within(it, time))).await;
+async fn only_some_accept(resolver: Resolver, servers: &[(String, u16)], time: Duration) -> bool {
+    let accepted = join_all(servers.iter().map(|it| accepts_within(resolver, it, time))).await;
     accepted.contains(&true) && accepted.contains(&false)
 }

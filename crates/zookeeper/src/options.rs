@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use coordination::{Connect, Coordination, Error, path};
 use zookeeper_client as zk;
 
+use crate::addresses::{Resolver, ask_system};
 use crate::tls::check_host;
 use crate::{Credentials, Tls, TlsTexts, Traffic, ZooKeeper};
 
@@ -34,6 +35,8 @@ pub struct ConnectOptions {
     pub connect_timeout: Duration,
     /// Counters for all sessions that are opened with these options or clones of them.
     pub traffic: Traffic,
+    /// Looks up the servers for a new session.
+    pub resolver: Resolver,
 }
 
 impl ConnectOptions {
@@ -48,6 +51,7 @@ impl ConnectOptions {
             request_timeout: Duration::from_secs(4),
             connect_timeout: Duration::from_secs(10),
             traffic: Traffic::default(),
+            resolver: ask_system,
         }
     }
 

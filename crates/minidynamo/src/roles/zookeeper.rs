@@ -24,7 +24,7 @@ use model::ClusterId;
 use model::address::is_loopback;
 use tls::Files;
 use tokio::net::TcpStream;
-use zookeeper::{ConnectOptions, ServerMonitor, Tls, TlsTexts};
+use zookeeper::{Addresses, ConnectOptions, ServerMonitor, Tls, TlsTexts};
 
 use super::security::Security;
 use crate::config::zookeeper::Settings;
@@ -72,6 +72,7 @@ impl Sessions {
             )));
         }
         let mut options = ConnectOptions::new(hosts);
+        options.resolver = |server| Box::pin(resolve(server));
         if let Some(timeout) = session_timeout {
             if !SESSION_TIMEOUTS.contains(&timeout) {
                 return Err(Failure::usage(format!(
@@ -176,6 +177,17 @@ impl Sessions {
 /// Whether a session has neither expired nor been dropped.
 fn is_in_use(session: &watch::Receiver<SessionState>) -> bool {
     session.has_changed().is_ok() && *session.borrow() != SessionState::Expired
+}
+
+/// Shares the look-ups of the process, which remember each name's last addresses.
+async fn resolve(server: String) -> Addresses {
+    match environment::resolve(&server).await {
+        Ok(found) => Addresses {
+            all: found.addresses,
+            is_stale: found.is_stale,
+        },
+        Err(_) => Addresses::default(),
+    }
 }
 
 /// Connects to any of the servers. If all fail, returns the last error.
