@@ -8,15 +8,15 @@ import pytest
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "ansible"))
 from plugins.filter.files import quote_variable, to_toml
-from plugins.module_utils.common import Refusal, key_digests, write
+from plugins.module_utils.common import RELEASE, Refusal, can_go_back, key_digests, release_of, write
 from plugins.module_utils.system import parse_variables
 from plugins.plugin_utils.cluster import Cluster, Host
 from plugins.plugin_utils.keys import Folder
 
 MEMBERS = {str(number): f"10.0.0.{number}" for number in (1, 2, 3)}
 SOUND = {
-    "version": "0.5.0",
-    "identity": {"role": "server", "cluster": "a", "format": 5},
+    "version": "0.6.0",
+    "identity": {"role": "server", "cluster": "a", "format": 6},
     "data_elsewhere": "",
     "missing_mount": "",
     "server_runs": True,
@@ -31,6 +31,7 @@ SOUND = {
 }
 EMPTY = {name: type(value)() for name, value in SOUND.items()}
 OLD = {"identity": SOUND["identity"] | {"format": 4}}
+HELD = {"identity": SOUND["identity"] | {"format": 5}}
 
 
 def server(number, found=(), **given):
@@ -110,11 +111,44 @@ def test_a_way_back_that_no_server_can_check_needs_a_flag():
 
 def test_only_the_operator_closes_the_way_back():
     growing = cluster(member(1, OLD), member(2, OLD), member(3, OLD), server(4, EMPTY))
-    assert len(growing.upgrade("0.5.0", finish=False)["compatible_with"]) == 4
-    assert not growing.upgrade("0.5.0", finish=True)["compatible_with"]
-    assert cluster(member(1, OLD)).upgrade("0.5.0", finish=False)["compatible_with"] == {"10.0.0.1": "0.4.0"}
+    assert len(growing.upgrade("0.6.0", finish=False)["compatible_with"]) == 4
+    assert not growing.upgrade("0.6.0", finish=True)["compatible_with"]
+    assert cluster(member(1, OLD)).upgrade("0.6.0", finish=False)["compatible_with"] == {"10.0.0.1": "0.4.0"}
     with pytest.raises(Refusal, match="is closed on 10.0.0.2, 10.0.0.3"):
         cluster(member(1, OLD)).upgrade("0.4.0", finish=False)
+
+
+def test_each_machine_keeps_the_way_back_that_its_format_allows() -> None:
+    mixed = cluster(member(1, OLD), member(2, HELD), member(3, HELD), server(4, EMPTY))
+    kept = {"10.0.0.1": "0.4.0", "10.0.0.2": "0.5.0", "10.0.0.3": "0.5.0", "10.0.0.4": "0.5.0"}
+    assert mixed.upgrade("0.6.0", finish=False) == {"compatible_with": kept, "going_back": []}
+    assert mixed.upgrade("0.5.0", finish=False) == {"compatible_with": kept, "going_back": ["10.0.0.1"]}
+    with pytest.raises(Refusal, match="is closed on 10.0.0.2, 10.0.0.3"):
+        mixed.upgrade("0.4.0", finish=False)
+    with pytest.raises(Refusal, match="is closed on 10.0.0.2, 10.0.0.3"):
+        cluster(member(1, HELD)).upgrade("0.5.0", finish=False)
+
+
+@pytest.mark.parametrize(
+    ("router", "state", "notice", "allowed"),
+    [
+        ("0.6.0", "reversible", "The cluster can go back to 0.4.0. To finish", ["0.4.0", "0.5.0"]),
+        ("0.6.0", "reversible", "The cluster can go back to 0.5.0. To finish", ["0.5.0"]),
+        ("0.6.0", "finished", "", []),
+        ("0.5.0", "finished", "", ["0.5.0"]),
+        ("0.5.0", "unfinished", "", []),
+    ],
+)
+def test_a_status_is_read_by_the_release_of_its_router(
+    router: str, state: str, notice: str, allowed: list[str]
+) -> None:
+    status = {"upgrade": state, "notices": [notice]}
+    assert [it for it in ("0.4.0", "0.5.0") if can_go_back(it, status, router)] == allowed
+
+
+def test_the_collection_knows_this_release() -> None:
+    manifest = tomllib.loads((Path(__file__).resolve().parents[2] / "Cargo.toml").read_text())
+    assert release_of(manifest["workspace"]["package"]["version"]) == RELEASE
 
 
 def test_an_old_folder_or_an_old_file_of_keys_is_refused(tmp_path):

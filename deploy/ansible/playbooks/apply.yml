@@ -57,6 +57,7 @@
       minidynamo.cluster.step:
         machine: "{{ md_machine }}"
         name: check_way_back
+        version: "{{ md_plan.package.version }}"
       when: inventory_hostname in md_plan.going_back
 
     - name: Start new and stopped servers

@@ -176,8 +176,8 @@ def test_a_platform_may_assign_the_user():
 
 
 def test_the_way_back_can_be_kept() -> None:
-    pod = server(render("--set=server.env.MINIDYNAMO_COMPATIBLE_WITH=0.4.0"))
-    assert {"name": "MINIDYNAMO_COMPATIBLE_WITH", "value": "0.4.0"} in pod["spec"]["containers"][0]["env"]
+    pod = server(render("--set=server.env.MINIDYNAMO_COMPATIBLE_WITH=0.5.0"))
+    assert {"name": "MINIDYNAMO_COMPATIBLE_WITH", "value": "0.5.0"} in pod["spec"]["containers"][0]["env"]
 
 
 def test_values_stay_text():

@@ -11,7 +11,18 @@ from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.plugins.action import ActionBase
 from cryptography import x509
 
-from ..module_utils.common import RELEASE, Json, Refusal, differs, digest, read, release_of, run, write
+from ..module_utils.common import (
+    FIRST_WITH_CHECKS,
+    RELEASE,
+    Json,
+    Refusal,
+    differs,
+    digest,
+    read,
+    release_of,
+    run,
+    write,
+)
 from ..plugin_utils.cluster import Cluster, Host
 from ..plugin_utils.keys import Folder
 
@@ -42,8 +53,13 @@ def describe_package(path: Path) -> Json:
         [version] = re.findall(r"^Package: minidynamo\nVersion: (.*)", control)
     except (OSError, ValueError, KeyError, tarfile.TarError):
         raise Refusal(f"{path} is no package of Mini-DynamoDB: name its .deb in minidynamo_package") from None
-    is_current = release_of(version) == RELEASE
-    return {"path": str(path), "digest": digest(content), "version": version, "is_current": is_current}
+    return {
+        "path": str(path),
+        "digest": digest(content),
+        "version": version,
+        "is_current": release_of(version) == RELEASE,
+        "notifies": release_of(version) >= FIRST_WITH_CHECKS,
+    }
 
 
 def check_authority(folder: Folder, host: Host) -> None:

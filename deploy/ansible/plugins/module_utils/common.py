@@ -10,9 +10,11 @@ from typing import Any
 
 Json = dict[str, Any]
 
-# The collection installs its own release, and the last one as a way back.
-RELEASE, LAST_RELEASE = (0, 5), (0, 4)
-FORMAT_OF_LAST_RELEASE = 4
+# The releases that the collection installs, and the formats of their data directories. The older ones are ways back.
+FORMATS: dict[tuple[int, ...], int] = {(0, 4): 4, (0, 5): 5, (0, 6): 6}
+RELEASE = max(FORMATS)
+# From this release on, there are `ok-to-stop`, `--check-config`, `Type=notify`, revocations and checks of content.
+FIRST_WITH_CHECKS = (0, 5)
 
 
 class Refusal(Exception):
@@ -27,6 +29,15 @@ class CommandFailure(Refusal):
 
 def release_of(version: str) -> tuple[int, ...]:
     return tuple(int(number) for number in re.findall(r"\d+", version)[:2])
+
+
+def can_go_back(version: str, status: Json, router_version: str) -> bool:
+    """Whether the JSON of a router's `status` allows the way back to a version."""
+    if release_of(router_version) == release_of(version):
+        # To this router, `finished` means that all processes have its own level.
+        return status.get("upgrade") != "unfinished"
+    oldest = re.search(r"The cluster can go back to (\S+)", " ".join(status.get("notices", [])))
+    return oldest is not None and release_of(oldest[1]) <= release_of(version)
 
 
 def digest(content: bytes) -> str:

@@ -9,7 +9,7 @@ import ssl
 from datetime import datetime, timezone
 from pathlib import Path
 
-from .common import RELEASE, Refusal, read, release_of, run
+from .common import FIRST_WITH_CHECKS, Refusal, read, release_of, run
 
 BINARY = Path("/usr/bin/minidynamo")
 ETC = Path("/etc/minidynamo")
@@ -91,8 +91,13 @@ def install(*packages: str | Path, update: bool = True) -> None:
     run("apt-get", "install", "--yes", *options, *packages, variables=variables)
 
 
-def is_current(binary: Path) -> bool:
-    return binary.exists() and release_of(run(binary, "--version")) >= RELEASE
+def release_of_binary(binary: Path) -> tuple[int, ...]:
+    """Is empty if the binary is missing."""
+    return release_of(run(binary, "--version")) if binary.exists() else ()
+
+
+def has_checks(binary: Path) -> bool:
+    return release_of_binary(binary) >= FIRST_WITH_CHECKS
 
 
 def parse_settings(toml: str) -> dict[str, str]:
@@ -112,8 +117,8 @@ def parse_variables(text: str) -> dict[str, str]:
 
 
 def check_settings(binary: Path, role: str, settings: Path, variables: Path, certs: Path) -> None:
-    # The last release can only parse them.
-    flag = "--check-config" if is_current(binary) else "--print-config"
+    # Release 0.4.0 can only parse them.
+    flag = "--check-config" if has_checks(binary) else "--print-config"
     try:
         run(binary, role, "--config", settings, "--certs", certs, flag, variables=parse_variables(read(variables)))
     except Refusal as refusal:

@@ -34,8 +34,8 @@ def unpack(wanted: str) -> None:
         raise Refusal("the package has changed during this run: run this again")
     shutil.rmtree(UNPACKED, ignore_errors=True)
     run("dpkg-deb", "--raw-extract", system.PACKAGE, UNPACKED)
-    tool = next(filter(system.is_current, (NEW_BINARY, system.TOOL, system.BINARY)), None)
-    if not tool:
+    tool = max((NEW_BINARY, system.TOOL, system.BINARY), key=system.release_of_binary)
+    if not system.has_checks(tool):
         raise Refusal("this package is only for a way back: name the package of the collection's release")
     write(system.TOOL, tool.read_bytes(), 0o755)
     write(system.UNPACKED_DIGEST, wanted)

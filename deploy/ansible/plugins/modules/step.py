@@ -10,7 +10,19 @@ from contextlib import suppress
 from pathlib import Path
 
 from ..module_utils import system
-from ..module_utils.common import Json, Refusal, differs, files_below, key_digests, read, write
+from ..module_utils.common import (
+    FIRST_WITH_CHECKS,
+    Json,
+    Refusal,
+    can_go_back,
+    differs,
+    files_below,
+    key_digests,
+    read,
+    release_of,
+    run,
+    write,
+)
 from ..module_utils.machine import Machine, serve
 from ..module_utils.system import ETC, SERVER, SETTINGS, STAGED, UNIT, VARIABLES, ZOO_CFG, ZOOKEEPER, Service
 
@@ -156,7 +168,7 @@ def update(machine: Machine, given: Json) -> bool:
 
 
 def check_restart(machine: Machine) -> None:
-    if not system.TOOL.exists() and not system.is_current(system.BINARY):
+    if not system.TOOL.exists() and not system.has_checks(system.BINARY):
         raise Refusal("this release can't tell whether a machine may stop: upgrade with minidynamo.cluster.apply")
     system.check_settings(system.BINARY, machine.role, SETTINGS, VARIABLES, ETC)
 
@@ -173,13 +185,15 @@ def prepare_reboot(machine: Machine, given: Json) -> bool:
     return False
 
 
-def check_way_back(machine: Machine, _given: Json) -> bool:
-    """The last release would accept a revoked key that is in a file, and serve from a replica with wrong content."""
+def check_way_back(machine: Machine, given: Json) -> bool:
     machine.routers = [machine.address]
-    machine.until("equal keys without a revoked one", lambda: machine.ask("status", "--check-keys"), KEYS_TIMEOUT)
-    if "WRONG CONTENT" in machine.ask("status"):
-        raise Refusal("a replica has WRONG CONTENT: go back when `minidynamo status` shows none")
-    if json.loads(machine.ask("status", "--output", "json")).get("upgrade") in ("unfinished", "finished"):
+    if release_of(given["version"]) < FIRST_WITH_CHECKS:
+        # That release would accept a revoked key that is in a file, and serve from a replica with wrong content.
+        machine.until("equal keys without a revoked one", lambda: machine.ask("status", "--check-keys"), KEYS_TIMEOUT)
+        if "WRONG CONTENT" in machine.ask("status"):
+            raise Refusal("a replica has WRONG CONTENT: go back when `minidynamo status` shows none")
+    status = json.loads(machine.ask("status", "--output", "json"))
+    if not can_go_back(given["version"], status, run(system.BINARY, "--version")):
         raise Refusal("the way back is closed: name the newer package again")
     return False
 
@@ -252,6 +266,7 @@ ARGUMENTS = {
     "staged": {"type": "bool", "default": False},
     "unless_leader": {"type": "bool", "default": False},
     "allow_downtime": {"type": "bool", "default": False},
+    "version": {"type": "str"},
     "addresses": {"type": "list", "elements": "str"},
 }
 

@@ -4,7 +4,7 @@ import ipaddress
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from ..module_utils.common import FORMAT_OF_LAST_RELEASE, LAST_RELEASE, RELEASE, Json, Refusal, release_of
+from ..module_utils.common import FIRST_WITH_CHECKS, FORMATS, RELEASE, Json, Refusal, release_of
 
 CHROOT = "minidynamo"
 # The inventory's variables, without `minidynamo_`.
@@ -47,6 +47,11 @@ class Host:
 
     def section(self, name: str) -> Json:
         return dict(self.given.get("settings", {}).get(name, {}))
+
+
+def oldest_release_for(directory_format: int) -> tuple[int, ...]:
+    """The oldest release to which a data directory can go back."""
+    return min((release for release, newest in FORMATS.items() if directory_format <= newest), default=RELEASE)
 
 
 def names(hosts: Iterable[Host]) -> str:
@@ -131,7 +136,7 @@ class Cluster:
             raise Refusal(f"{found['missing_mount']} is not mounted on {host.name}: mount it")
         if found["data_elsewhere"]:
             raise Refusal(f"{host.name} has its data in {found['data_elsewhere']}: name that as data_dir")
-        if found["version"] and release_of(found["version"]) not in (LAST_RELEASE, RELEASE):
+        if found["version"] and release_of(found["version"]) not in FORMATS:
             raise Refusal(f"{host.name} has the unsupported {found['version']}: see docs/operating/upgrading.md")
         if host.identity.get("role", self.role) != self.role:
             if self.role == "dev":
@@ -216,28 +221,31 @@ class Cluster:
 
     def upgrade(self, version: str, finish: bool, unchecked: bool = False) -> Json:
         """Says which machines keep a way back, and which take it. Their directories' formats decide that."""
-        if release_of(version) not in (LAST_RELEASE, RELEASE):
+        if release_of(version) not in FORMATS:
             raise Refusal(f"this collection can't install {version}: use the collection of that release")
-        old = [it for it in self.answering if it.identity and it.identity["format"] <= FORMAT_OF_LAST_RELEASE]
-        final = [it for it in self.answering if it.identity and it not in old]
-        is_back = release_of(version) == LAST_RELEASE
+        target = release_of(version)
+        oldest = {it.name: oldest_release_for(it.identity["format"]) for it in self.answering if it.identity}
+        final = [it for it in self.answering if it.identity and oldest[it.name] > target]
+        is_back = target < RELEASE
         if is_back and final:
             raise Refusal(f"the way back to {version} is closed on {names(final)}: name the newer package")
         if is_back and finish:
             raise Refusal(f"finish_upgrade needs a newer package than {version}: name that")
         # A new machine must not close the way back.
-        compatible = [] if finish else self.staying if old and not final else [it for it in old if it in self.staying]
-        upgraded = [it for it in self.answering if release_of(it.found["version"]) == RELEASE]
+        of_cluster = max(oldest.values(), default=RELEASE)
+        kept = {} if finish else {it.name: oldest.get(it.name, of_cluster) for it in self.staying}
+        upgraded = [it for it in self.answering if release_of(it.found["version"]) > target]
         witnesses = []
         if is_back and upgraded and not unchecked:
             witnesses = [it for it in upgraded + self.answering if it.found["nodes"]][:1]
             if not witnesses:
+                what = "for revoked keys and wrong content" if target < FIRST_WITH_CHECKS else "the upgrade's state"
                 raise Refusal(
-                    "no server can check for revoked keys and wrong content before the way back: "
+                    f"no server can check {what} before the way back: "
                     "start one, or run with `-e unchecked_way_back=true`"
                 )
         return {
-            "compatible_with": {host.name: "{}.{}.0".format(*LAST_RELEASE) for host in compatible},
+            "compatible_with": {name: "{}.{}.0".format(*it) for name, it in kept.items() if it < RELEASE},
             "going_back": [host.name for host in witnesses],
         }
 

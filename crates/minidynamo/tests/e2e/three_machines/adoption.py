@@ -1,4 +1,4 @@
-"""Builds a cluster of the last release by that release's page. The collection adopts it, upgrades it and goes back.
+"""Builds a cluster of the last release by hand. The collection adopts it, upgrades it and goes back.
 
 See lab.py. scripts/upgrade builds the last release.
 """
@@ -12,14 +12,16 @@ from lab import BALANCER, ROOT, SERVERS, SITE, STORE, TABLE, Lab, main, say
 
 COMMIT = (ROOT / "scripts/last-release").read_text().strip()
 OLD_BINARY, OLD = ROOT / "target/releases" / COMMIT, SITE / "old"
+# The page of release 0.4.0 is the last one that sets up the machines without the collection.
+PAGE = "a4e571df83a75df92aa18f1abdf67cc92bb6d866:docs/operating/three-machines.md"
 
 
 def set_up_by_hand(lab):
-    say("following the last release's page")
+    say("setting up the last release by hand")
     lab.pack(OLD_BINARY, OLD)
     (OLD / "minidynamo").symlink_to(OLD_BINARY)
     lab.boot(*SERVERS, BALANCER)
-    page = lab.type(f"git -c safe.directory='*' -C '{ROOT}' show {COMMIT}:docs/operating/three-machines.md")
+    page = lab.type(f"git -c safe.directory='*' -C '{ROOT}' show {PAGE}")
     steps = re.findall(r"```sh\n(.*?)```", page.partition("\n## 7.")[0], re.DOTALL)
     steps.insert(2, f"""echo MINIDYNAMO_BACKUP_STORE={STORE} >backups.env
         ssh root@$M1 chown minidynamo: /var/backups/minidynamo\n""")
@@ -36,8 +38,6 @@ def check_release(lab, package):
 def adopt(lab):
     with patch.dict(lab.settings, clear=True):
         lab.refuses("the inventory lacks backup.store")
-    lab.refuses("until the upgrade is finished")
-    del lab.settings["dynamodb"]
     play_under_load(lab, "an adoption with an upgrade")
     check_release(lab, lab.package)
     assert lab.status()["upgrade"] == "reversible"
@@ -47,11 +47,12 @@ def adopt(lab):
 def go_back(lab):
     [old] = OLD.glob("*.deb")
     with patch.dict(lab.variables, minidynamo_package=str(old)):
-        lab.refuses("would not start with these settings")
-        with patch.dict(lab.settings, backup={"store": STORE}):
-            play_under_load(lab, "the way back")
-            check_release(lab, old)
-            lab.check_second_run()
+        # The last release lacks this setting.
+        with patch.dict(lab.settings, server={"exit_when_stuck": "never"}):
+            lab.refuses("would not start with these settings")
+        play_under_load(lab, "the way back")
+        check_release(lab, old)
+        lab.check_second_run()
 
 
 def upgrade_for_good(lab):
