@@ -36,7 +36,7 @@ mod streams;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 
 use ::dynamodb::access::Right;
 use api::Error;
@@ -84,7 +84,7 @@ pub(crate) struct Database {
     pub(crate) activity: Activity,
     pub(crate) insecure: Insecure,
     /// See [`serving`].
-    pub(super) is_cut_off: AtomicBool,
+    pub(crate) reach: serving::Reach,
     /// A test holds or delays the global indexes, so reads don't wait for them.
     pub(crate) indexes_lag: AtomicBool,
     /// Why the router does not speak DynamoDB's protocol, although it should.
@@ -132,7 +132,7 @@ impl Database {
             health: watch::Sender::new(Health::starting()),
             requests: Requests::default(),
             insecure: Insecure::default(),
-            is_cut_off: AtomicBool::new(false),
+            reach: serving::Reach::new(),
             indexes_lag: AtomicBool::new(false),
             no_dynamodb,
             request_ids: RequestIds::new(clock),
@@ -146,7 +146,7 @@ impl Database {
     }
 
     pub(crate) fn is_cut_off(&self) -> bool {
-        self.is_cut_off.load(Ordering::Relaxed)
+        serving::is_cut_off(self)
     }
 
     pub(crate) fn metrics(&self) -> Metrics {

@@ -2,12 +2,15 @@
 //!
 //! Only lost connections count. A lost ZooKeeper, overload and full disks hit all routers at once, and
 //! taking them all away would help no client.
+//!
+//! A task checks regularly. If its last result is old, a health check does that itself.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use locks::Mutex;
 use model::{CollectTree as _, NodeId};
 use tokio::time::{Instant, sleep};
 
@@ -15,34 +18,70 @@ use crate::core::database::Database;
 use crate::core::directory::Snapshot;
 
 const CHECK_EVERY: Duration = Duration::from_millis(500);
+const OLD_AFTER: Duration = Duration::from_secs(2);
 const CUT_OFF_AFTER: Duration = Duration::from_secs(3);
 
 pub(crate) const CUT_OFF: &str = "this router reaches no majority for most shards";
 
+/// The result of the last check.
+pub(crate) struct Reach {
+    is_cut_off: AtomicBool,
+    checked: Mutex<Instant>,
+    /// When a check has last found that enough nodes answer.
+    answered: Mutex<Instant>,
+}
+
+impl Reach {
+    pub(super) fn new() -> Self {
+        Self {
+            is_cut_off: AtomicBool::new(false),
+            checked: Mutex::new(Instant::now()),
+            answered: Mutex::new(Instant::now()),
+        }
+    }
+
+    /// Cheap enough for each response, but it may be old.
+    pub(crate) fn was_cut_off(&self) -> bool {
+        self.is_cut_off.load(Ordering::Relaxed)
+    }
+}
+
 /// Runs until it is dropped.
 pub(crate) async fn run(database: Arc<Database>) {
-    let mut answered = Instant::now();
     loop {
         sleep(CHECK_EVERY).await;
-        let snapshot = database.directory.snapshot();
-        let is_lost = |patience| {
-            let members = snapshot.members.keys().copied();
-            let missing = members.filter(|it| database.data_nodes.pool.is_suspect(*it, patience));
-            lacks_most_shards(&snapshot, &missing.collect_tree())
-        };
-        // A silent connection takes seconds to fail, so the time counts from the last answer.
-        if !is_lost(database.options.timing.connections.patience) {
-            answered = Instant::now();
-        }
-        let is_cut_off = answered.elapsed() >= CUT_OFF_AFTER && is_lost(Duration::MAX);
-        match (
-            database.is_cut_off.swap(is_cut_off, Ordering::Relaxed),
-            is_cut_off,
-        ) {
-            (false, true) => tracing::warn!("{CUT_OFF}: /health/serving fails"),
-            (true, false) => tracing::info!("/health/serving passes again"),
-            _ => {}
-        }
+        check(&database);
+    }
+}
+
+pub(super) fn is_cut_off(database: &Database) -> bool {
+    let checked = *database.reach.checked.lock();
+    if checked.elapsed() >= OLD_AFTER {
+        check(database);
+    }
+    database.reach.was_cut_off()
+}
+
+fn check(database: &Database) {
+    let reach = &database.reach;
+    let snapshot = database.directory.snapshot();
+    let is_lost = |patience| {
+        let members = snapshot.members.keys().copied();
+        let missing = members.filter(|it| database.data_nodes.pool.is_suspect(*it, patience));
+        lacks_most_shards(&snapshot, &missing.collect_tree())
+    };
+    // A silent connection takes seconds to fail, so the time counts from the last answer.
+    if !is_lost(database.options.timing.connections.patience) {
+        *reach.answered.lock() = Instant::now();
+    }
+    let answered = *reach.answered.lock();
+    let is_cut_off = answered.elapsed() >= CUT_OFF_AFTER && is_lost(Duration::MAX);
+    let was_cut_off = reach.is_cut_off.swap(is_cut_off, Ordering::Relaxed);
+    *reach.checked.lock() = Instant::now();
+    match (was_cut_off, is_cut_off) {
+        (false, true) => tracing::warn!("{CUT_OFF}: /health/serving fails"),
+        (true, false) => tracing::info!("/health/serving passes again"),
+        _ => {}
     }
 }
 

@@ -138,7 +138,7 @@ async fn serve_connection(client: Arc<Client>, socket: Socket, stop: Cancellatio
                 // After an error, hyper closes the connection.
                 Some(Lost) => Err(std::io::Error::from(std::io::ErrorKind::ConnectionAborted)),
                 // The client's next attempt passes the balancer again.
-                None if client.service.database.is_cut_off() => Ok(closing(response)),
+                None if client.service.database.reach.was_cut_off() => Ok(closing(response)),
                 None => Ok(response),
             }
         }
