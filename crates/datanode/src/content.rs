@@ -34,6 +34,7 @@ use tokio::time::{Instant, timeout};
 use crate::runtime::Workers;
 use crate::snapshot::Pace;
 use crate::upkeep::Links;
+use crate::upkeep::stalls::Check;
 use crate::worker::{ApplyJob, CheckResult};
 
 /// A step reads at most so many bytes.
@@ -176,8 +177,18 @@ impl ContentChecks {
             verifier = self
                 .read(move || Ok(verifier.step(bytes).map(|()| verifier)?))
                 .await?;
+            self.note_step(priority);
         }
         Ok(verifier.finish())
+    }
+
+    /// Shows that the checks with this priority have not [stalled](crate::upkeep::stalls).
+    fn note_step(&self, priority: Priority) {
+        let check = match priority {
+            Priority::Repair => Check::ContentAfterDamage,
+            Priority::Normal => Check::Content,
+        };
+        self.links.readers.board().stalls.step(check);
     }
 
     /// A peer that has applied less may lack the very item on which the check goes wrong.

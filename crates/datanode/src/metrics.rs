@@ -46,7 +46,7 @@ pub struct Metrics {
     pub index_lag: Duration,
     /// The expired items that this node's leaders have deleted, since the node's start.
     pub expired_items: u64,
-    /// For how long one of them has had too many expired items.
+    /// For how long one of them has had too many expired items, or its search has stalled.
     pub expiry_overdue: Duration,
     /// The size of the change logs, in bytes.
     pub change_log_bytes: u64,
@@ -116,13 +116,13 @@ impl MetricsSource {
         let space = self.offload.run(move || storage.space(&dir));
         let (replicas, disk) =
             tokio::join!(timeout(PATIENCE, self.replicas()), timeout(PATIENCE, space));
-        let behind = self.board.most_behind(self.clock.now().wall_millis);
+        let lags = self.board.stalls.lags(self.clock.now());
         let file_checks = self.board.damage.report.lock().clone();
         let disk_use = self.disk_use.borrow().clone();
         Metrics {
-            index_lag: Duration::from_millis(behind.map_or(0, |(_, lag)| lag)),
+            index_lag: lags.index,
             expired_items: self.board.expired_items.load(Ordering::Relaxed),
-            expiry_overdue: self.board.expiry_overdue(self.clock.now().monotonic_millis),
+            expiry_overdue: lags.expiry,
             change_log_bytes: self.board.change_log_bytes.load(Ordering::Relaxed),
             vector_code_bytes: self.codes.used(),
             wrong_clock: self.board.wrong_clock.load(Ordering::Relaxed),

@@ -14,7 +14,7 @@ use api::{Error, Reason};
 use locks::{Mutex, RwLock};
 use model::{
     CollectTree as _, Consistency, IndexSource, Key, NodeId, Read, Refusal, Response, ShardId,
-    Undecided, limits,
+    TableId, Undecided, limits,
 };
 use raft::Index;
 use storage::Fault;
@@ -199,6 +199,19 @@ impl ReplicaReaders {
     /// deposed.
     pub(crate) fn is_led_by(&self, shard: ShardId, node: NodeId) -> bool {
         self.shared.leaders.lock().get(&shard) == Some(&node)
+    }
+
+    /// The replicas of a table that this node leads, and that are neither sealed nor retired.
+    pub(crate) fn led_of(&self, table: TableId, node: NodeId) -> Vec<ReadHandle> {
+        let leaders = self.shared.leaders.lock();
+        let of_table = leaders.range(ShardId::new(table.0, 0)..=ShardId::new(table.0, u32::MAX));
+        let led = of_table.filter(|(_, leader)| **leader == node);
+        let shards: Vec<_> = led.map(|(shard, _)| *shard).collect();
+        drop(leaders);
+        let readers = shards.into_iter().filter_map(|shard| self.get(shard));
+        readers
+            .filter(|it| !it.sealed() && it.retired().is_none())
+            .collect()
     }
 
     /// All readable replicas.
@@ -409,8 +422,8 @@ impl ReplicaReaders {
 
     /// All problems of the node, or an empty text.
     pub fn trouble(&self) -> String {
-        let troubles = self.shared.troubles.lock();
-        let mut texts: Vec<_> = troubles.values().cloned().collect();
+        let mut texts: Vec<_> = self.shared.troubles.lock().values().cloned().collect();
+        texts.extend(self.board().stalls.troubles());
         texts.dedup();
         texts.join("; ")
     }

@@ -28,6 +28,7 @@ mod feed;
 mod links;
 mod roll;
 mod settle;
+pub(crate) mod stalls;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -45,6 +46,7 @@ use self::census::Census;
 use self::expiry::Searches;
 use self::feed::Feeder;
 pub(crate) use self::links::{Limits as FeedLimits, Links, TableMap, Tables};
+use self::stalls::Check;
 
 /// How often the node looks at the replicas that have changed. It also looks when a table has
 /// changed, so that a new index gets its first writes at once.
@@ -93,6 +95,12 @@ pub(crate) async fn run(links: Arc<Links>) -> Infallible {
         let last_write = move |shard| Some(weak.upgrade()?.readers.get(shard)?.last_lsn().0);
         hooks.add_node(links.node, Box::new(last_write));
     }
+    let board = Arc::clone(links.readers.board());
+    board.stalls.attach(&links);
+    // After a panic, idle shards need their tasks again.
+    for shard in links.readers.all() {
+        board.note_change(shard);
+    }
     let mut tables = links.tables.clone();
     let mut dispatcher = Dispatcher {
         tables: Tables::default(),
@@ -112,6 +120,7 @@ pub(crate) async fn run(links: Arc<Links>) -> Infallible {
             () = tokio::time::sleep(TICK) => {}
         }
         dispatcher.tick();
+        board.stalls.step(Check::Upkeep);
     }
 }
 

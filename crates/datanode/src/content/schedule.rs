@@ -33,6 +33,13 @@ enum Occasion {
 }
 
 impl Occasion {
+    fn priority(self) -> Priority {
+        match self {
+            Self::Damage => Priority::Repair,
+            Self::Regular => Priority::Normal,
+        }
+    }
+
     fn is_due(
         self,
         now: &Soundness,
@@ -81,18 +88,21 @@ impl ContentChecks {
             let (is_news, undone) = (soundness != seen, std::mem::take(&mut left));
             seen = soundness;
             for (shard, created_millis) in hosted().await {
+                self.note_step(occasion.priority());
                 if (is_news || undone.contains(&shard))
                     && !self.check_if_due(occasion, shard, created_millis).await
                 {
                     left.insert(shard);
                 }
             }
-            let pause = if left.is_empty() {
-                Duration::MAX
+            if left.is_empty() {
+                self.note_step(occasion.priority());
+                while timeout(LONGEST_REST, news.changed()).await.is_err() {
+                    self.note_step(occasion.priority());
+                }
             } else {
-                RETRY
-            };
-            let _ = timeout(pause, news.changed()).await;
+                let _ = timeout(RETRY, news.changed()).await;
+            }
         }
     }
 

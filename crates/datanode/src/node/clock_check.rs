@@ -24,6 +24,7 @@ use rpc::ConnectionPool;
 use crate::replica_readers::ReplicaReaders;
 use crate::runtime::Workers;
 use crate::upkeep::Tables;
+use crate::upkeep::stalls::Check;
 use crate::worker::Input;
 
 /// The number of nodes that a node asks, whatever the size of the cluster.
@@ -70,6 +71,7 @@ impl ClockCheck {
                 self.announce(wrong, &trouble);
             }
             self.readers.set_trouble("clock", trouble);
+            self.readers.board().stalls.step(Check::Clock);
         }
     }
 

@@ -17,6 +17,7 @@ use super::replicas::SharedReplicas;
 use crate::replica_readers::ReplicaReaders;
 use crate::runtime::Workers;
 use crate::snapshot::Receiver;
+use crate::upkeep::stalls::Check;
 use crate::worker::Input;
 
 /// The shortest and the longest pause between two looks.
@@ -67,6 +68,7 @@ impl HoleWatcher {
                 self.readers.set_trouble("damage", report::trouble(&checks));
                 damage.report.lock().clone_from(&checks);
             }
+            self.readers.board().stalls.step(Check::Files);
             if timeout(PAUSE.1, damage.news.notified()).await.is_ok() {
                 sleep(PAUSE.0).await;
             }

@@ -39,6 +39,7 @@ use crate::options::Options;
 use crate::quarantine::Quarantine;
 use crate::replica_readers::ReplicaReaders;
 use crate::runtime::Workers;
+use crate::upkeep::stalls::Check;
 use crate::worker::{Input, MOST_DEFAULT_BYTES, Room};
 
 /// Time between two checks. A fast disk writes a few tens of MB in that time.
@@ -217,6 +218,7 @@ impl Watcher {
                 }));
                 reserved = now_reserved;
                 let board = self.readers.board();
+                board.stalls.step(Check::Space);
                 let (allowance, is_short) = (limits.stream_allowance(free), free < limits.streams);
                 board.stream_allowance.store(allowance, Ordering::Relaxed);
                 board.space_is_short.store(is_short, Ordering::Relaxed);

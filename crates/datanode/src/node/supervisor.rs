@@ -142,6 +142,23 @@ impl DataNodeService {
         seen
     }
 
+    /// Returns a function that reads the node's health. Its trouble is up to date even if the task
+    /// that publishes it has stalled.
+    pub fn current_health(&self) -> impl Fn() -> Health + Send + Sync + 'static {
+        let published = self.health();
+        let source = self.metrics.clone();
+        move || {
+            let mut health = published.borrow().clone();
+            let board = source.borrow().board.clone();
+            if health.ready
+                && let Some(trouble) = board.stalls.trouble_of_node()
+            {
+                health.trouble = trouble;
+            }
+            health
+        }
+    }
+
     /// Returns a function that reads the node's metrics.
     pub fn metrics(&self) -> impl Fn() -> BoxFuture<'static, Metrics> + Send + Sync + 'static {
         let source = self.metrics.clone();

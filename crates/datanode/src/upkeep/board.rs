@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use coordination::Coordination;
 use locks::{Mutex, watch};
-use model::{CollectTree as _, Progress, ShardId, TableId};
+use model::{CollectTree as _, Feed, Progress, ShardId, TableId};
 use tokio::sync::Notify;
 
+use super::stalls::Stalls;
 use crate::damage::Damage;
 
 /// Limits a wait, because an item may expire in a million years.
@@ -39,6 +40,7 @@ pub(crate) struct Board {
     /// The node's latest session with ZooKeeper.
     pub(crate) session: Mutex<Option<Weak<dyn Coordination>>>,
     pub(crate) damage: Damage,
+    pub(crate) stalls: Stalls,
     /// The number of expired items that this node's leaders have deleted.
     pub(crate) expired_items: AtomicU64,
     /// Since when shards have too many expired items, on the monotonic clock.
@@ -154,6 +156,13 @@ impl Board {
         self.sent.lock().entry((shard, index)).or_default().position = position;
     }
 
+    /// The position up to which an index table has the shard's changes.
+    pub(super) fn confirmed(&self, shard: ShardId, feed: &Feed) -> u64 {
+        let sent = self.sent.lock();
+        let position = sent.get(&(shard, feed.table)).map_or(0, |it| it.position);
+        position.max(feed.settled)
+    }
+
     /// Is notified when a reader finds that the index table lacks changes of the shard.
     pub(super) fn asked(&self, shard: ShardId, index: TableId) -> Arc<Notify> {
         Arc::clone(&self.sent.lock().entry((shard, index)).or_default().asked)
@@ -179,7 +188,7 @@ impl Board {
         }
     }
 
-    /// The index table that lags most, and its lag in milliseconds.
+    /// The index table with the oldest change on its way, and its age in milliseconds.
     pub(crate) fn most_behind(&self, wall_millis: u64) -> Option<(TableId, u64)> {
         let oldest = self.oldest_millis.lock();
         let ((_, index), millis) = oldest.iter().min_by_key(|(_, millis)| **millis)?;
@@ -197,7 +206,7 @@ impl Board {
     }
 
     /// The longest time for which a shard has had too many expired items.
-    pub(crate) fn expiry_overdue(&self, now_millis: u64) -> Duration {
+    pub(super) fn expiry_overdue(&self, now_millis: u64) -> Duration {
         let since = self.expiry_overdue.lock().values().min().copied();
         Duration::from_millis(since.map_or(0, |it| now_millis.saturating_sub(it)))
     }
@@ -252,7 +261,7 @@ mod tests {
     #[test]
     fn a_reader_of_the_progress_wakes_only_the_feeders_that_are_behind() {
         let (board, shard, table) = (Board::default(), ShardId::new(1, 0), TableId(2));
-        let feed = model::Feed {
+        let feed = Feed {
             table,
             settled: 0,
             backfill: model::Backfill::Logged(0),

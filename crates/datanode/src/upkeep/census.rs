@@ -119,16 +119,6 @@ impl Census {
         links
             .readers
             .set_trouble("streams", cut.unwrap_or_default());
-
-        let late = board.most_behind(now);
-        let late = late.filter(|(_, lag)| *lag > links.tuning.index_lag_millis);
-        let late = late.and_then(|(table, lag)| Some((&tables.get(&table)?.name, lag / 1000)));
-        let late = late.map(|(name, seconds)| {
-            format!("an index is {seconds} s behind its table: see describe-table {name}")
-        });
-        links
-            .readers
-            .set_trouble("indexes", late.unwrap_or_default());
     }
 }
 

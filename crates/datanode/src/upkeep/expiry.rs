@@ -28,6 +28,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use self::pass::Pass;
 use super::board::wait_for_news;
 use super::links::Links;
+use super::stalls::SearchState;
 
 /// A page ends with this many expired items, or this many bytes.
 const PAGE: (usize, usize) = (64, 256 << 10);
@@ -44,6 +45,8 @@ const THROTTLE_PAUSE: Duration = Duration::from_millis(100);
 /// If no item of a shard has the attribute, it rests this many times as long. So tables that don't
 /// use their attribute cost next to nothing.
 const IDLE_FACTOR: u32 = 20;
+/// A rest counts as one step in this time, so that it is not taken for a [stall](super::stalls).
+const REST_STEP: Duration = Duration::from_secs(30);
 
 /// What the searches of a node share.
 pub(super) struct Searches {
@@ -77,6 +80,7 @@ struct Search<'a> {
     pass: locks::Mutex<Pass>,
     /// The shard's LSN when the last search began, plus its deletions.
     known_lsn: u64,
+    state: Arc<locks::Mutex<SearchState>>,
 }
 
 struct Page {
@@ -102,6 +106,7 @@ impl Search<'_> {
             self.set_overdue(!is_whole || pass.stays_overdue(size));
 
             let earliest = if is_whole { pass.earliest } else { Some(0) };
+            self.note_searched(lsn.0, earliest);
             let due = pass.due_seconds(last_begun.replace(begun).map(|it| begun - it));
             let rest = async {
                 self.shared
@@ -115,13 +120,36 @@ impl Search<'_> {
             };
             tokio::select! {
                 biased;
-                () = rest => {}
+                () = self.with_steps(rest) => {}
                 () = self.wait(&mut news, due, || is_whole && pass.is_outgrown(size, reader.size())) => {}
             }
             sleep_until(ended + Duration::from_millis(links.tuning.expiry_pause_millis)).await;
             self.wait(&mut news, earliest, || reader.last_lsn() != lsn)
                 .await;
         }
+    }
+
+    fn note_step(&self) {
+        self.state.lock().steps += 1;
+    }
+
+    fn note_searched(&self, lsn: u64, earliest: Option<u64>) {
+        let mut state = self.state.lock();
+        state.searched_lsn = Some(lsn);
+        state.due_millis = self.due_millis(earliest);
+    }
+
+    async fn with_steps(&self, rest: impl Future<Output = ()>) {
+        let mut rest = pin!(rest);
+        while timeout(REST_STEP, &mut rest).await.is_err() {
+            self.note_step();
+        }
+    }
+
+    /// When items with this expiry may be deleted.
+    fn due_millis(&self, expiry: Option<u64>) -> Option<u64> {
+        let delay_millis = 1000 + self.links.tuning.expiry_delay_millis;
+        expiry.map(|it| it.saturating_mul(1000).saturating_add(delay_millis))
     }
 
     /// Waits until items with this expiry may be deleted, or until the shard `has_changed`.
@@ -131,8 +159,7 @@ impl Search<'_> {
         expiry: Option<u64>,
         has_changed: impl Fn() -> bool,
     ) {
-        let delay_millis = 1000 + self.links.tuning.expiry_delay_millis;
-        let due_millis = expiry.map(|it| it.saturating_mul(1000).saturating_add(delay_millis));
+        let due_millis = self.due_millis(expiry);
         let left = || due_millis.map(|due| due.saturating_sub(self.links.clock.now().wall_millis));
         while !has_changed() && left() != Some(0) {
             wait_for_news(news, left()).await;
@@ -187,6 +214,7 @@ impl Search<'_> {
         let read = move || (reader.items()?).expiring(&name, after.as_ref(), before_seconds, most);
         let mut found = links.read(read).await?;
         drop((slice, turn));
+        self.note_step();
         self.pass.lock().add_page(&found);
         let is_overdue = self.pass.lock().is_overdue();
         self.set_overdue(is_overdue);
@@ -282,6 +310,7 @@ impl Searches {
             delay,
             pass: locks::Mutex::default(),
             known_lsn: reader.last_lsn().0,
+            state: links.readers.board().stalls.add_search(reader.shard()),
         };
         search.run().await
     }

@@ -125,9 +125,9 @@ pub(super) async fn start(
 
 /// Returns a function that reports the data node's health.
 pub(super) fn probe(service: &DataNodeService) -> Probe {
-    let health = service.health();
+    let health = service.current_health();
     Box::new(move || {
-        let health = health.borrow();
+        let health = health();
         let all = [&health.reason[..], &health.trouble];
         let reasons: Vec<_> = all.into_iter().filter(|one| !one.is_empty()).collect();
         Health {

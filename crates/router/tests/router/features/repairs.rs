@@ -1,7 +1,11 @@
 //! Global indexes whose tables are lost, damaged, unavailable or slow.
 
+use std::sync::Arc;
+
 use coordination::registry::{self, Versioned};
+use futures::future::BoxFuture;
 use model::{Command, Features, IndexWrite, Key, ShardId, Table, TableId, Upkeep};
+use rpc::hooks::{LastWrites, TestHooks};
 
 use super::*;
 
@@ -151,6 +155,41 @@ async fn an_unavailable_index_holds_up_no_write_and_is_built_again_when_it_is_to
     things.put(ENTRIES[0]).await;
     things.until_rebuilt(table).await;
     things.until_index("by-g", &ENTRIES).await;
+}
+
+/// Makes each feeder wait for ever, before it has read a change.
+#[derive(Debug)]
+struct StuckFeeders;
+
+impl TestHooks for StuckFeeders {
+    fn add_node(&self, _: model::NodeId, _: LastWrites) {}
+
+    fn before_index_writes(&self) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::pending())
+    }
+
+    fn expiry_delay(&self) -> Option<Duration> {
+        None
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_index_whose_feeder_waits_for_ever_is_reported_as_behind() {
+    let indexes = json!({"GlobalSecondaryIndexes": [index("by-g", "g", "", "ALL")]});
+    let things = Things::tuned("g", indexes, |tuning| {
+        tuning.hooks = Some(Arc::new(StuckFeeders));
+        tuning.index_lag_millis = 1_000;
+    })
+    .await;
+    things.put(ENTRIES[0]).await;
+    eventually("only the shard's leader reports the lag", async || {
+        let nodes = things.cluster.describe_nodes(None).await;
+        let late = nodes
+            .iter()
+            .filter(|it| it.trouble.contains("s behind its table"));
+        late.count() == 1
+    })
+    .await;
 }
 
 /// This router looks for lost tables only once an hour, so that look can't find the index.

@@ -1,0 +1,359 @@
+//! Finds the background work that is due, but does not advance.
+//!
+//! A task that has ended, or waits for ever, can't report that. So those who read the node's metrics
+//! or troubles look for themselves. They read only memory, and depend on no task:
+//!
+//! | work | is due | its position |
+//! |---|---|---|
+//! | feeding an index | while the shard has changes that the index has not confirmed | the last confirmed change |
+//! | the search for expired items | once the shard has changed since the last search, or an item has expired | its steps |
+//! | a [`Check`] | always | its steps |
+//!
+//! Only standstill counts, so work that is merely slow is not reported.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use environment::Now;
+use locks::Mutex;
+use model::{CollectTree as _, ShardId, TableId};
+use tokio::time::Instant;
+
+use super::links::Links;
+
+/// Readers of the troubles share one look for this long.
+const LOOK_EVERY: Duration = Duration::from_secs(5);
+/// The time between two looks counts only up to this, because the process may have been paused.
+const LONGEST_GAP: Duration = Duration::from_secs(15);
+/// A search or a check has stalled after this time without a step.
+const STALL_AFTER: Duration = Duration::from_mins(1);
+/// The same for the checks of content, which rest for minutes.
+const CONTENT_STALL_AFTER: Duration = Duration::from_mins(15);
+
+/// A loop whose silence would read as good news.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Check {
+    Upkeep,
+    Space,
+    Clock,
+    Files,
+    Content,
+    ContentAfterDamage,
+}
+
+impl Check {
+    const ALL: [Self; 6] = [
+        Self::Upkeep,
+        Self::Space,
+        Self::Clock,
+        Self::Files,
+        Self::Content,
+        Self::ContentAfterDamage,
+    ];
+
+    fn subject(self) -> &'static str {
+        match self {
+            Self::Upkeep => "indexes, streams and TTL",
+            Self::Space => "free space",
+            Self::Clock => "the clock",
+            Self::Files => "damaged files",
+            Self::Content => "content",
+            Self::ContentAfterDamage => "content after damage",
+        }
+    }
+
+    fn stall_after(self) -> Duration {
+        match self {
+            Self::Content | Self::ContentAfterDamage => CONTENT_STALL_AFTER,
+            _ => STALL_AFTER,
+        }
+    }
+}
+
+/// How far the task has come that searches a shard for expired items.
+#[derive(Default)]
+pub(super) struct SearchState {
+    pub(super) steps: u64,
+    /// The shard's LSN when the last search began. `None` before the first one has ended.
+    pub(super) searched_lsn: Option<u64>,
+    /// When the first item that it has seen may be deleted, on the wall clock.
+    pub(super) due_millis: Option<u64>,
+}
+
+impl SearchState {
+    /// `None` if no search is due.
+    fn position(&self, lsn: u64, wall_millis: u64) -> Option<u64> {
+        let has_expired = self.due_millis.is_some_and(|due| due <= wall_millis);
+        (has_expired || self.searched_lsn != Some(lsn)).then_some(self.steps)
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Work {
+    Feed { shard: ShardId, index: TableId },
+    Search(ShardId),
+    Check(Check),
+}
+
+struct Standstill {
+    position: u64,
+    lasted: Duration,
+}
+
+/// The work that was due at the last look.
+#[derive(Default)]
+struct Seen {
+    at: Option<Instant>,
+    due: BTreeMap<Work, Standstill>,
+}
+
+/// The longest standstills.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Findings {
+    index: Option<(TableId, Duration)>,
+    search: Duration,
+    checks: Vec<Check>,
+}
+
+impl Seen {
+    /// Takes the positions of all work that is due.
+    fn update(&mut self, positions: Vec<(Work, u64)>, now: Instant) {
+        let gap = self.at.replace(now).map_or(Duration::ZERO, |at| now - at);
+        let due = positions.into_iter().map(|(work, position)| {
+            let same = self.due.get(&work).filter(|it| it.position == position);
+            let lasted = same.map_or(Duration::ZERO, |it| it.lasted + gap.min(LONGEST_GAP));
+            (work, Standstill { position, lasted })
+        });
+        self.due = due.collect_tree();
+    }
+
+    fn findings(&self) -> Findings {
+        let mut found = Findings::default();
+        for (&work, &Standstill { lasted, .. }) in &self.due {
+            match work {
+                Work::Feed { index, .. } if found.index.is_none_or(|(_, most)| lasted > most) => {
+                    found.index = Some((index, lasted));
+                }
+                Work::Search(_) if lasted >= STALL_AFTER => found.search = found.search.max(lasted),
+                Work::Check(check) if lasted >= check.stall_after() => found.checks.push(check),
+                _ => {}
+            }
+        }
+        found
+    }
+}
+
+/// The lags of the shards that a node leads.
+#[derive(Default)]
+pub(crate) struct Lags {
+    pub(crate) index: Duration,
+    pub(crate) expiry: Duration,
+}
+
+/// See the [module](self).
+#[derive(Default)]
+pub(crate) struct Stalls {
+    /// Readers outlive the node, and must not keep its store open.
+    links: Mutex<Weak<Links>>,
+    steps: [AtomicU64; Check::ALL.len()],
+    searches: Mutex<BTreeMap<ShardId, Weak<Mutex<SearchState>>>>,
+    seen: Mutex<Seen>,
+}
+
+impl Stalls {
+    pub(super) fn attach(&self, links: &Arc<Links>) {
+        *self.links.lock() = Arc::downgrade(links);
+    }
+
+    /// Notes that a check has advanced, or has nothing to do.
+    pub(crate) fn step(&self, check: Check) {
+        self.steps[check as usize].fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// The state counts until its task drops it.
+    pub(super) fn add_search(&self, shard: ShardId) -> Arc<Mutex<SearchState>> {
+        let state = Arc::default();
+        self.searches.lock().insert(shard, Arc::downgrade(&state));
+        state
+    }
+
+    pub(crate) fn lags(&self, now: Now) -> Lags {
+        let Some(links) = self.links() else {
+            return Lags::default();
+        };
+        let found = self.look(&links, Duration::ZERO);
+        let overdue = links.readers.board().expiry_overdue(now.monotonic_millis);
+        Lags {
+            index: most_behind(&links, &found, now).map_or(Duration::ZERO, |(_, lag)| lag),
+            expiry: overdue.max(found.search),
+        }
+    }
+
+    /// Names an index that is far behind, and the checks that have stalled.
+    pub(crate) fn troubles(&self) -> Vec<String> {
+        let mut troubles = Vec::new();
+        let Some(links) = self.links() else {
+            return troubles;
+        };
+        let found = self.look(&links, LOOK_EVERY);
+        let tables = links.tables.borrow().clone();
+        if let Some((index, lag)) = most_behind(&links, &found, links.clock.now())
+            && lag > Duration::from_millis(links.tuning.index_lag_millis)
+            && let Some(index) = tables.get(&index)
+        {
+            troubles.push(format!(
+                "an index is {} s behind its table: see describe-table {}",
+                lag.as_secs(),
+                index.name
+            ));
+        }
+        for check in found.checks {
+            troubles.push(format!(
+                "the check of {} has stalled: restart the node if that lasts",
+                check.subject()
+            ));
+        }
+        troubles
+    }
+
+    /// All troubles of the node, for a reader that can't hold its replicas. `None` while it is down.
+    pub(crate) fn trouble_of_node(&self) -> Option<String> {
+        Some(self.links()?.readers.trouble())
+    }
+
+    fn links(&self) -> Option<Arc<Links>> {
+        self.links.lock().upgrade()
+    }
+
+    /// Looks again, unless the last look is younger than `max_age`.
+    fn look(&self, links: &Links, max_age: Duration) -> Findings {
+        let looked_at = self.seen.lock().at;
+        if looked_at.is_none_or(|at| at.elapsed() >= max_age) {
+            let positions = self.positions(links);
+            self.seen.lock().update(positions, Instant::now());
+        }
+        self.seen.lock().findings()
+    }
+
+    fn positions(&self, links: &Links) -> Vec<(Work, u64)> {
+        let steps = |check: Check| self.steps[check as usize].load(Ordering::Relaxed);
+        let mut due = Vec::from(Check::ALL.map(|check| (Work::Check(check), steps(check))));
+        self.searches.lock().retain(|_, it| it.strong_count() > 0);
+        let hooks = links.tuning.hooks.as_ref();
+        let may_search = hooks.is_none_or(|it| it.expiry_delay().is_some());
+        let wall_millis = links.clock.now().wall_millis;
+        let tables = links.tables.borrow().clone();
+        for table in tables.values() {
+            let expires = may_search && table.features.expiry.is_some();
+            if !expires && table.features.index_tables().next().is_none() {
+                continue;
+            }
+            for reader in links.readers.led_of(table.id, links.node) {
+                let shard = reader.shard();
+                if expires {
+                    let position = self.search_position(shard, reader.last_lsn().0, wall_millis);
+                    due.extend(position.map(|it| (Work::Search(shard), it)));
+                }
+                let Some(configured) = reader.configured() else {
+                    continue;
+                };
+                for feed in configured.fed_indexes() {
+                    let confirmed = links.readers.board().confirmed(shard, feed);
+                    if confirmed < configured.progress.last {
+                        let index = feed.table;
+                        due.push((Work::Feed { shard, index }, confirmed));
+                    }
+                }
+            }
+        }
+        due
+    }
+
+    /// Without a task, a search is due and stays at its start.
+    fn search_position(&self, shard: ShardId, lsn: u64, wall_millis: u64) -> Option<u64> {
+        let state = self.searches.lock().get(&shard).and_then(Weak::upgrade);
+        state.map_or(Some(0), |it| it.lock().position(lsn, wall_millis))
+    }
+}
+
+/// The index table that lags most. A change is at least as old as the standstill before it, and a
+/// feeder that has read it knows its exact age.
+fn most_behind(links: &Links, found: &Findings, now: Now) -> Option<(TableId, Duration)> {
+    let read = links.readers.board().most_behind(now.wall_millis);
+    let read = read.map(|(index, millis)| (index, Duration::from_millis(millis)));
+    read.into_iter()
+        .chain(found.index)
+        .max_by_key(|(_, lag)| *lag)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const INDEX: TableId = TableId(2);
+
+    /// Each look is a second, and the position of all work then. `None`: nothing is due.
+    fn findings(looks: impl IntoIterator<Item = (u64, Option<u64>)>) -> Findings {
+        let shard = ShardId::new(1, 0);
+        let all = [
+            Work::Feed {
+                shard,
+                index: INDEX,
+            },
+            Work::Search(shard),
+            Work::Check(Check::Clock),
+            Work::Check(Check::Content),
+        ];
+        let mut seen = Seen::default();
+        let start = Instant::now();
+        for (second, position) in looks {
+            let due = all.iter().filter_map(|&work| Some((work, position?)));
+            seen.update(due.collect(), start + Duration::from_secs(second));
+        }
+        seen.findings()
+    }
+
+    #[test]
+    fn work_that_stands_still_is_found() {
+        let minute = Duration::from_mins(1);
+        let expected = Findings {
+            index: Some((INDEX, minute)),
+            search: minute,
+            checks: vec![Check::Clock],
+        };
+        assert_eq!(findings((0..=60).map(|second| (second, Some(7)))), expected);
+    }
+
+    #[test]
+    fn slow_work_idle_time_and_a_pause_are_no_stall() {
+        let slow = findings((0..=515).map(|second| (second, Some(second / 50))));
+        let was_idle = findings((0..=515).map(|second| (second, (second != 499).then_some(7))));
+        let paused = findings([(0, Some(7)), (3600, Some(7))]);
+        let expected = Findings {
+            index: Some((INDEX, Duration::from_secs(15))),
+            ..Findings::default()
+        };
+        for found in [slow, was_idle, paused] {
+            assert_eq!(found, expected);
+        }
+    }
+
+    #[test]
+    fn a_search_is_due_after_a_write_or_an_expiry_and_without_a_task() {
+        let stalls = Stalls::default();
+        let shard = ShardId::new(1, 0);
+        let state = stalls.add_search(shard);
+        *state.lock() = SearchState {
+            steps: 3,
+            searched_lsn: Some(5),
+            due_millis: Some(1000),
+        };
+        assert_eq!(stalls.search_position(shard, 5, 999), None);
+        assert_eq!(stalls.search_position(shard, 6, 999), Some(3));
+        assert_eq!(stalls.search_position(shard, 5, 1000), Some(3));
+        drop(state);
+        assert_eq!(stalls.search_position(shard, 5, 999), Some(0));
+    }
+}
