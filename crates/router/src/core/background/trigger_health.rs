@@ -1,5 +1,8 @@
 //! Tells how each trigger of the cluster is doing, from what its router last saved.
+//!
+//! A task that has stalled saves nothing. So a trigger's own router also asks a [`LagGauge`].
 
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use ::triggers::LastResult;
@@ -7,6 +10,12 @@ use model::RouterId;
 
 use super::roster::Roster;
 use crate::core::admin::Admin;
+
+/// A shorter lag may be waiting for its save. Leaving it out lets all routers report the same.
+const UNSAVED_LAG: Duration = Duration::from_secs(10);
+
+/// Computes the lag of a trigger that runs on this router, without the help of its tasks.
+pub(crate) type LagGauge = dyn Fn() -> Duration + Send + Sync;
 
 /// How a trigger is doing. Its router reports this about once a second.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,6 +71,23 @@ pub(crate) fn note_unowned(admin: &Admin) {
     }
 }
 
+/// The gauge counts until the caller drops it.
+pub(crate) fn add_gauge(admin: &Admin, uuid: &str, gauge: &Arc<LagGauge>) {
+    let mut gauges = admin.reports.trigger_gauges.lock();
+    gauges.retain(|_, it| it.strong_count() > 0);
+    gauges.insert(uuid.to_owned(), Arc::downgrade(gauge));
+}
+
+fn own_lag(admin: &Admin, uuid: &str) -> Option<Duration> {
+    let gauge = admin
+        .reports
+        .trigger_gauges
+        .lock()
+        .get(uuid)
+        .and_then(Weak::upgrade)?;
+    Some(gauge()).filter(|lag| *lag >= UNSAVED_LAG)
+}
+
 pub(crate) fn all(admin: &Admin) -> Vec<TriggerHealth> {
     let (roster, now_millis) = (admin.shared.share.roster(), admin.now_millis());
     let health = |report: &TriggerReport| TriggerHealth {
@@ -69,5 +95,11 @@ pub(crate) fn all(admin: &Admin) -> Vec<TriggerHealth> {
         lag: report.lag(now_millis),
         ..report.health.clone()
     };
-    admin.reports.triggers.lock().values().map(health).collect()
+    let mut all: Vec<_> = admin.reports.triggers.lock().values().map(health).collect();
+    for trigger in all.iter_mut().filter(|it| it.enabled) {
+        trigger.lag = own_lag(admin, &trigger.uuid)
+            .unwrap_or_default()
+            .max(trigger.lag);
+    }
+    all
 }

@@ -44,8 +44,15 @@ pub(super) struct Watches {
 struct Inbox {
     /// The newest state of each shard. Each of its parts only rises along the shard's log.
     newest: Mutex<BTreeMap<u32, (u64, u64, bool)>>,
-    untold: Mutex<BTreeSet<u32>>,
+    untold: Mutex<Untold>,
     wake: Notify,
+}
+
+/// The hints that the holder has yet to take.
+#[derive(Debug, Default)]
+struct Untold {
+    shards: BTreeSet<u32>,
+    since: Option<Instant>,
 }
 
 impl Inbox {
@@ -58,9 +65,10 @@ impl Inbox {
         let mut untold = self.untold.lock();
         if newest.insert(hint.shard, state).is_none() {
             // The parent's replicas may have been destroyed while no stream was open.
-            untold.extend(model::split::ancestors(hint.shard));
+            untold.shards.extend(model::split::ancestors(hint.shard));
         }
-        untold.insert(hint.shard);
+        untold.shards.insert(hint.shard);
+        untold.since.get_or_insert_with(Instant::now);
         self.wake.notify_one();
     }
 }
@@ -76,6 +84,15 @@ pub(crate) struct ChangeWatch {
 }
 
 impl ChangeWatch {
+    /// Returns a function that tells for how long a hint has waited for [`Self::next`].
+    pub(crate) fn waiting_time(&self) -> impl Fn() -> Duration + Send + Sync + use<> {
+        let inbox = Arc::clone(&self.inbox);
+        move || {
+            let since = inbox.untold.lock().since;
+            since.map_or(Duration::ZERO, |it| it.elapsed())
+        }
+    }
+
     /// Waits for shards that may have new changes or features, or may have ended. The table's record
     /// need not list them. It is safe to cancel.
     pub(crate) async fn next(&mut self) -> BTreeSet<u32> {
@@ -83,7 +100,7 @@ impl ChangeWatch {
             sleep_until(self.quiet_until).await;
         }
         loop {
-            let shards = std::mem::take(&mut *self.inbox.untold.lock());
+            let shards = std::mem::take(&mut *self.inbox.untold.lock()).shards;
             if !shards.is_empty() {
                 self.quiet_until = Instant::now() + WAKE_PAUSE;
                 return shards;
@@ -238,6 +255,25 @@ mod tests {
                 assert_eq!(Vec::from_iter(shards.unwrap_or_default()), told, "{what}");
             }
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_hint_ages_until_the_holder_takes_it() {
+        let nodes = without_members();
+        let mut watch = nodes.watch_changes(TableId(1));
+        let waiting_time = watch.waiting_time();
+        for last_change in 1..=2 {
+            let hint = ChangeHint {
+                table: 1,
+                last_change,
+                ..ChangeHint::default()
+            };
+            nodes.watches.deliver(&[hint]);
+            sleep(Duration::from_secs(10)).await;
+        }
+        assert_eq!(waiting_time().as_secs(), 20);
+        watch.next().await;
+        assert_eq!(waiting_time(), Duration::ZERO);
     }
 
     #[tokio::test]

@@ -1,7 +1,8 @@
 //! What the tasks of one running trigger share.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use locks::{Mutex, watch};
 use model::{Stream, TableState};
@@ -87,6 +88,30 @@ impl Run {
             progress.positions.after.insert(shard, position);
             progress.shards.insert(shard, health);
         });
+    }
+
+    /// These shards count as behind until their tasks say otherwise, so a stalled one shows.
+    pub(super) fn note_hints(&self, shards: &BTreeSet<u32>) {
+        let now_millis = self.admin().now_millis();
+        self.change(|progress| {
+            for shard in shards {
+                if let Some(health) = progress.shards.get_mut(shard) {
+                    health.behind_millis.get_or_insert(now_millis);
+                }
+            }
+        });
+    }
+
+    /// The age of the oldest record that may wait, whether or not that was saved.
+    pub(super) fn lag(&self) -> Duration {
+        let now_millis = self.admin().now_millis();
+        let progress = self.progress.lock();
+        let since = progress
+            .shards
+            .values()
+            .filter_map(|it| it.behind_millis)
+            .min();
+        Duration::from_millis(since.map_or(0, |it| now_millis.saturating_sub(it)))
     }
 
     /// The text may come from a function.

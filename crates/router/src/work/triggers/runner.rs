@@ -19,6 +19,7 @@ use super::record::{Owner, State, Trigger};
 use super::run::{Progress, Run, ShardHealth};
 use super::{Triggers, shard};
 use crate::core::background::shards::soon;
+use crate::core::background::trigger_health::{LagGauge, add_gauge};
 use crate::core::database::Database;
 use crate::core::session::Session;
 
@@ -185,6 +186,10 @@ impl Shards {
 async fn run_shards(run: &Arc<Run>) {
     let admin = run.admin();
     let mut changes = admin.data_nodes.watch_changes(run.trigger.table_id);
+    let waiting_time = changes.waiting_time();
+    let gauged = Arc::clone(run);
+    let gauge: Arc<LagGauge> = Arc::new(move || gauged.lag().max(waiting_time()));
+    add_gauge(admin, &run.trigger.uuid, &gauge);
     let mut tables = admin.directory.changes();
     let (mut shards, mut source, mut may_start) = (Shards::default(), run.source(), true);
     loop {
@@ -216,7 +221,10 @@ async fn run_shards(run: &Arc<Run>) {
                     shards.wake_where(|shard| is_reconfigured || new.shard(shard).is_none());
                 }
             }
-            hinted = changes.next() => shards.wake(&hinted),
+            hinted = changes.next() => {
+                run.note_hints(&hinted);
+                shards.wake(&hinted);
+            }
         }
     }
     run.stop.cancel();
