@@ -94,12 +94,15 @@ impl Links {
         command: EncodedCommand,
         limit: Duration,
     ) -> Option<Answer> {
-        let operation = internal::Operation {
-            table: shard.table.0,
-            shard: shard.number,
-            kind: Some(Operation::Command(command).into()),
-            ..internal::Operation::default()
-        };
+        self.submit(node, operation(shard, command), limit).await
+    }
+
+    async fn submit(
+        &self,
+        node: NodeId,
+        operation: internal::Operation,
+        limit: Duration,
+    ) -> Option<Answer> {
         let deadline = Instant::now() + limit;
         let outcome = self.pool.submit(node, operation, deadline).ok()?;
         match timeout_at(deadline, outcome).await {
@@ -150,5 +153,14 @@ impl Links {
         let millis = answer.map_or(0, |answer| answer.wall_millis);
         self.clocks.lock().insert(node, (millis, Instant::now()));
         millis
+    }
+}
+
+fn operation(shard: ShardId, command: EncodedCommand) -> internal::Operation {
+    internal::Operation {
+        table: shard.table.0,
+        shard: shard.number,
+        kind: Some(Operation::Command(command).into()),
+        ..internal::Operation::default()
     }
 }

@@ -4,16 +4,20 @@
 //! an index: the same command without writes, which passes the same queues. If the probe gets an answer
 //! and the command gets none, the command is stuck. A probe also finds the leader for a large repeat.
 //!
+//! A silent receiver looks like a busy one. So the shard's other replicas get probes too, which they
+//! must not forward. A busy leader sees none of these, and a replica that applies one is the leader.
+//!
 //! Commands for the node's own shards need no probe, because their tasks end with the leadership.
 
 use std::time::Duration;
 
 use api::Reason;
+use futures::future::select_all;
 use model::{Command, EncodedCommand, NodeId, Response, ShardId, Upkeep, limits};
 use rpc::Answer;
 use tokio::time::{Instant, sleep};
 
-use super::{ATTEMPT, Links};
+use super::{ATTEMPT, Links, operation};
 
 /// The longest time for which a node keeps a request. A dead connection ends it much earlier.
 const LONGEST_ATTEMPT: Duration = Duration::from_millis(limits::MAX_DATA_DEADLINE_MILLIS);
@@ -21,6 +25,8 @@ const LONGEST_ATTEMPT: Duration = Duration::from_millis(limits::MAX_DATA_DEADLIN
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(500));
 /// The answers of two commands that are applied together arrive within this time.
 const GRACE: Duration = Duration::from_millis(200);
+/// The pause before each probe of another replica.
+const SEARCH_PAUSE: Duration = Duration::from_secs(4);
 /// A command of this size costs little more than a probe.
 const SMALL_BYTES: usize = 1 << 10;
 
@@ -62,6 +68,33 @@ async fn unless_stuck<F: Future<Output = Option<Answer>>>(
     }
 }
 
+/// Returns the first of the `others` that applies a probe.
+async fn other_leader<F: Future<Output = Option<Answer>>>(
+    others: &[NodeId],
+    probe: impl Fn(NodeId, Duration) -> F,
+) -> NodeId {
+    if others.is_empty() {
+        return std::future::pending().await;
+    }
+    sleep(SEARCH_PAUSE).await;
+    let probe = &probe;
+    let mut searches = Vec::new();
+    for &node in others {
+        searches.push(Box::pin(async move {
+            let mut limit = ATTEMPT;
+            while !probe(node, limit).await.is_some_and(|it| is_applied(&it)) {
+                limit = (2 * limit).min(LONGEST_ATTEMPT);
+                sleep(SEARCH_PAUSE).await;
+            }
+            node
+        }));
+    }
+    let (leader, ..) = select_all(searches).await;
+    // The receiver may have forwarded the command to that leader.
+    sleep(GRACE).await;
+    leader
+}
+
 impl Links {
     /// Asks `leader` first, and updates it. `None` if the shard was split, or is one of an index and
     /// not listed.
@@ -88,11 +121,24 @@ impl Links {
             let known = leader.take().or(probe.is_none().then_some(self.node));
             nodes.rotate_left(turn);
             nodes.sort_by_key(|&node| (Some(node) != known, self.pool.is_suspect(node, ATTEMPT)));
-            let node = *nodes.first()?;
+            let (&node, others) = nodes.split_first()?;
             let answer = match &probe {
                 Some(probe) => {
+                    let probe_other = |other, limit| {
+                        let mut operation = operation(shard, encode(probe.clone()));
+                        operation.forwarded = true;
+                        self.submit(other, operation, limit)
+                    };
                     let probe = |limit| self.attempt(node, shard, encode(probe.clone()), limit);
-                    Box::pin(self.feed(node, shard, &command, attempts > 0, probe)).await
+                    let feed = Box::pin(self.feed(node, shard, &command, attempts > 0, probe));
+                    tokio::select! {
+                        biased;
+                        answer = feed => answer,
+                        found = other_leader(others, probe_other) => {
+                            *leader = Some(found);
+                            None
+                        }
+                    }
                 }
                 None => {
                     self.attempt(node, shard, command.clone(), LONGEST_ATTEMPT)
@@ -160,6 +206,26 @@ mod tests {
             result,
             demand: environment::Demand::default(),
             index: 0,
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn another_replica_is_taken_for_the_leader_only_once_it_applies_a_probe() {
+        for (elected_after, found_after) in [(1, 4), (30, 32)] {
+            let begun = Instant::now();
+            let probe = |node, limit| async move {
+                if node == NodeId(1) {
+                    sleep(limit).await;
+                    return None;
+                }
+                let follows = begun.elapsed().as_secs() < elected_after;
+                Some(answer(follows.then_some(Reason::NoLeader)))
+            };
+            assert_eq!(
+                other_leader(&[NodeId(1), NodeId(2)], probe).await,
+                NodeId(2)
+            );
+            assert_eq!(begun.elapsed().as_secs(), found_after);
         }
     }
 
