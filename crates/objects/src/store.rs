@@ -24,26 +24,27 @@ pub(crate) struct Objects {
     name: String,
     place: Place,
     threads: Threads,
+    /// Writes have their own, so that reads go on while writes hang.
+    writers: Threads,
 }
 
 impl Objects {
     pub(crate) fn shared(name: String, place: Place) -> Arc<dyn Store> {
-        let threads = Threads::new();
         Arc::new(Self {
             name,
             place,
-            threads,
+            threads: Threads::new(),
+            writers: Threads::new(),
         })
     }
 
     async fn blocking<T: Send + 'static>(
         &self,
         directory: &Directory,
-        bytes: usize,
         work: impl FnOnce(&Directory, &Caller) -> io::Result<T> + Send + 'static,
     ) -> Outcome<T> {
         let directory = directory.clone();
-        let done = self.threads.run(bytes as u64, move |caller| {
+        let done = self.threads.run(0, move |caller| {
             directory.check_root()?;
             work(&directory, caller)
         });
@@ -62,10 +63,12 @@ impl Store for Objects {
         self.explained(match &self.place {
             Place::Bucket(bucket) => bucket.write(&path, content).await,
             Place::Directory(it) => {
-                self.blocking(it, bytes, move |it, caller| {
-                    it.write(&path, &content, caller)
-                })
-                .await
+                let directory = it.clone();
+                let written = self.writers.run(bytes as u64, move |caller| {
+                    directory.check_root()?;
+                    directory.write(&path, &content, caller)
+                });
+                written.await.map_err(Into::into)
             }
         })
     }
@@ -75,7 +78,7 @@ impl Store for Objects {
         self.explained(match &self.place {
             Place::Bucket(bucket) => bucket.read(&path, range).await,
             Place::Directory(it) => {
-                self.blocking(it, 0, move |it, caller| it.read(&path, range, caller))
+                self.blocking(it, move |it, caller| it.read(&path, range, caller))
                     .await
             }
         })
@@ -95,7 +98,7 @@ impl Store for Objects {
         let mut files = self.explained(match &self.place {
             Place::Bucket(bucket) => bucket.files(&prefix, &after, limit).await,
             Place::Directory(it) => {
-                self.blocking(it, 0, move |it, caller| {
+                self.blocking(it, move |it, caller| {
                     it.files(&prefix, Start::After(&after), limit, caller)
                 })
                 .await
@@ -119,7 +122,7 @@ impl Store for Objects {
         self.explained(match &self.place {
             Place::Bucket(_) => Err("a bucket can't be listed backwards".into()),
             Place::Directory(it) => {
-                self.blocking(it, 0, move |it, caller| {
+                self.blocking(it, move |it, caller| {
                     it.files(&prefix, Start::Before(&before), limit, caller)
                 })
                 .await
@@ -133,7 +136,7 @@ impl Store for Objects {
         self.explained(match &self.place {
             Place::Bucket(bucket) => bucket.page(&prefix, "", token, usize::MAX).await,
             Place::Directory(it) => {
-                self.blocking(it, 0, move |it, caller| it.find(&prefix, caller))
+                self.blocking(it, move |it, caller| it.find(&prefix, caller))
                     .await
             }
         })
@@ -153,7 +156,7 @@ impl Store for Objects {
         let mut names = self.explained(match &self.place {
             Place::Bucket(bucket) => bucket.folders(&prefix, &after, limit).await,
             Place::Directory(it) => {
-                self.blocking(it, 0, move |it, caller| {
+                self.blocking(it, move |it, caller| {
                     it.folders(&prefix, &after, limit, caller)
                 })
                 .await
@@ -169,7 +172,7 @@ impl Store for Objects {
         self.explained(match &self.place {
             Place::Bucket(bucket) => bucket.remove(&paths).await,
             Place::Directory(it) => {
-                self.blocking(it, 0, move |it, caller| it.remove(&paths, caller))
+                self.blocking(it, move |it, caller| it.remove(&paths, caller))
                     .await
             }
         })

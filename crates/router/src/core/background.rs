@@ -9,6 +9,7 @@
 //! | [`backoff`] | pauses between attempts |
 //! | [`roster`] | decides which router does a piece of work |
 //! | [`share`] | says what this router offers, and which work it owns |
+//! | [`store_writes`] | decides whether it can write to the backup store |
 //! | [`reporter`] | repeats a step, and notes why it waits |
 //! | [`report`] | brings these notes to all routers, for `status` |
 //! | [`protection`] | tells which tables lack the backups that all should have |
@@ -28,6 +29,7 @@ pub(crate) mod reporter;
 pub(crate) mod roster;
 pub(crate) mod shards;
 pub(crate) mod share;
+mod store_writes;
 pub(crate) mod trigger_health;
 
 /// Why a step has failed.

@@ -18,7 +18,7 @@
 //! | [`clean_up`] | removes old files and expired backups | the table's router |
 //! | [`schedule`] | gives every table its backups | one router |
 //! | [`mark`], [`marked_store`] | recognise the cluster's backup store, and refuse any other | both |
-//! | [`store_check`] | reports a router that can't use that store | every router |
+//! | [`store_check`], [`write_check`] | report a router that can't use that store | every router |
 //! | [`record`], [`close`] | change a table's archives, and close its shards | both |
 
 pub(crate) mod archiver;
@@ -39,6 +39,7 @@ mod round;
 pub(crate) mod schedule;
 pub(crate) mod search;
 pub(crate) mod store_check;
+mod write_check;
 
 use std::sync::Arc;
 

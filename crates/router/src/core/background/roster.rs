@@ -6,10 +6,10 @@
 //!
 //! This is no lock. Routers learn of a change at different times, so two may work at once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use coordination::records::RouterRecord;
-use model::{Level, RouterId};
+use model::{CollectTree as _, Level, RouterId};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// What a piece of work asks of its router.
@@ -37,6 +37,15 @@ impl Roster {
     pub(crate) fn has_different_keys(&self) -> bool {
         let checksums = self.routers.values().filter_map(|it| it.security.keys);
         checksums.clone().min() != checksums.max()
+    }
+
+    /// The routers that report trouble with their backup store.
+    pub(crate) fn with_store_trouble(&self) -> BTreeSet<RouterId> {
+        let troubled = self
+            .routers
+            .iter()
+            .filter(|(_, it)| it.backup_store_trouble.is_some());
+        troubled.map(|(id, _)| *id).collect_tree()
     }
 
     pub(super) fn new(

@@ -19,11 +19,12 @@ use tracing::debug;
 use super::backoff::Backoff;
 use super::protection::BackupPolicy;
 use super::roster::{Demand, Roster};
+use super::store_writes::StoreWrites;
 use crate::core::admin::Admin;
 
 /// The ability of a router that has any backup store.
 const STORE: &str = "backup store";
-/// The ability of a router that has found the cluster's files in it.
+/// The ability of a router that has found the cluster's files in it, and whose writes don't fail.
 const CHECKED_STORE: &str = "checked backup store";
 /// The ability of a router that has a [`BackupPolicy`]. Its value is that policy.
 const POLICY: &str = "scheduled backups";
@@ -33,6 +34,9 @@ const ALL_FUNCTIONS: &str = "all functions";
 const MAX_BEGUN: usize = 1000;
 /// For this many rounds of an idle archive, a router keeps begun work that only others can do.
 const PATIENT_ROUNDS: u32 = 5;
+/// The same while its trial writes fail. The other routers make theirs meanwhile, so a fault that
+/// all share restarts no copy.
+const UNWRITABLE_ROUNDS: f64 = 0.5;
 
 #[derive(Default)]
 pub(crate) struct Share {
@@ -42,6 +46,9 @@ pub(crate) struct Share {
     /// Notified when this router's abilities change.
     pub(crate) abilities_changed: Notify,
     is_store_checked: AtomicBool,
+    pub(crate) store_writes: Mutex<StoreWrites>,
+    /// Notified when a trial write may be needed.
+    pub(crate) writes_doubted: Notify,
     hold: Mutex<Hold>,
     /// The number of [`Begun`] for each key, and whether its work needs the store.
     begun: Mutex<BTreeMap<(u64, bool), usize>>,
@@ -95,6 +102,11 @@ impl Share {
         if self.is_store_checked.swap(is_checked, Ordering::Relaxed) != is_checked {
             self.abilities_changed.notify_one();
         }
+    }
+
+    pub(crate) fn doubt_writes(&self) {
+        self.store_writes.lock().doubt(Instant::now());
+        self.writes_doubted.notify_one();
     }
 
     pub(crate) fn begin(&self, demand: &Demand) -> Begun<'_> {
@@ -240,12 +252,19 @@ pub(crate) fn offer(admin: &Admin) -> RouterOffer {
         let policy = serde_json::to_string(&options.backup_policy);
         abilities.insert(POLICY.to_owned(), policy.unwrap_or_default());
     }
-    let works = share.is_store_checked.load(Ordering::Relaxed);
+    let can_write = share.store_writes.lock().fault().is_none();
+    let works = can_write && share.is_store_checked.load(Ordering::Relaxed);
     if works {
         abilities.insert(CHECKED_STORE.to_owned(), String::new());
     }
     let works_for_any = share.roster().anyone_has(CHECKED_STORE);
-    let limit = options.timing.backups.round_every * PATIENT_ROUNDS;
+    let round = options.timing.backups.round_every;
+    let is_failing = share.store_writes.lock().is_failing();
+    let limit = if is_failing {
+        round.mul_f64(UNWRITABLE_ROUNDS)
+    } else {
+        round * PATIENT_ROUNDS
+    };
     let now = Instant::now();
     let keeps = share.hold.lock().keeps(works, works_for_any, now, limit);
     let all = share.begun.lock();

@@ -16,7 +16,7 @@ use async_trait::async_trait;
 use backup::{Entry, Refusal, Store, StoreError};
 use bytes::Bytes;
 
-use super::{Error, mark};
+use super::{Error, mark, write_check};
 use crate::core::admin::Admin;
 
 pub(super) struct MarkedStore {
@@ -48,12 +48,17 @@ impl MarkedStore {
 impl Store for MarkedStore {
     async fn put(&self, path: &str, content: Bytes) -> Result<(), StoreError> {
         match mark::establish(&self.admin, &*self.store).await {
-            Ok(()) => self.check().await?,
+            Ok(()) => {}
             Err(Error::Archive(backup::Error::Store(error))) => return Err(error),
             Err(error) => return Err(StoreError(format!("it can't be identified: {error}"))),
         }
-        self.store.put(path, content).await?;
-        self.check().await
+        let bytes = content.len();
+        let write = async {
+            self.check().await?;
+            self.store.put(path, content).await?;
+            self.check().await
+        };
+        write_check::observe(&self.admin, bytes, write).await
     }
 
     async fn get(&self, path: &str, range: Range<u64>) -> Result<Option<Bytes>, StoreError> {

@@ -2,17 +2,19 @@
 //!
 //! The router looks for the [mark]. Until the cluster has one, it compares its URL with those of the
 //! other routers. Its health, its metrics and its record in ZooKeeper show the result. It reads
-//! ZooKeeper only after a change.
+//! ZooKeeper only after a change. Once there is a mark, it also [checks its writes](write_check).
 
 use std::convert::Infallible;
 
+use backup::Store;
 use coordination::tree::Node;
 use coordination::{Coordination, registry};
+use locks::Mutex;
 use model::{LoadFrom, Table};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
-use super::{Error, mark, repository};
+use super::{Error, mark, repository, write_check};
 use crate::core::admin::Admin;
 use crate::core::directory::unavailable;
 
@@ -37,7 +39,7 @@ async fn follow(admin: &Admin, zookeeper: &dyn Coordination) -> Result<Infallibl
         admin.shared.mark.refresh(zookeeper).await?;
         let checks = async {
             if admin.shared.mark.path().is_some() {
-                return Ok(look_for_mark(admin).await);
+                return Ok(check_marked_store(admin).await);
             }
             tokio::select! {
                 biased;
@@ -53,17 +55,44 @@ async fn follow(admin: &Admin, zookeeper: &dyn Coordination) -> Result<Infallibl
     }
 }
 
-async fn look_for_mark(admin: &Admin) -> Infallible {
-    let timing = &admin.options.timing.backups;
+async fn check_marked_store(admin: &Admin) -> Infallible {
     let Some(store) = &admin.options.backup_store else {
         let trouble =
             "it has no backup store, but the cluster has one: start it with --backup-store";
         report(admin, Some(trouble.to_owned()));
         return std::future::pending().await;
     };
+    let read_trouble = Mutex::new(None::<String>);
+    let report_both = || {
+        let of_reads = read_trouble.lock().clone();
+        report(admin, of_reads.or_else(|| write_trouble(admin)));
+    };
+    let report_reads = |trouble| {
+        *read_trouble.lock() = trouble;
+        report_both();
+    };
+    tokio::select! {
+        biased;
+        never = look_for_mark(admin, &**store, report_reads) => never,
+        never = write_check::run(admin, report_both) => never,
+    }
+}
+
+fn write_trouble(admin: &Admin) -> Option<String> {
+    let writes = admin.shared.share.store_writes.lock();
+    let reason = writes.fault()?;
+    Some(format!("it can't write to its backup store: {reason}"))
+}
+
+async fn look_for_mark(
+    admin: &Admin,
+    store: &dyn Store,
+    report: impl Fn(Option<String>),
+) -> Infallible {
+    let timing = &admin.options.timing.backups;
     let (mut found_at, mut has_failed) = (None, false);
     loop {
-        let trouble = match timeout(timing.store_timeout, mark::check(admin, &**store)).await {
+        let trouble = match timeout(timing.store_timeout, mark::check(admin, store)).await {
             Ok(Ok(())) => None,
             Ok(Err(error)) => Some(format!("its backup store fails: {error}")),
             Err(_) => Some("its backup store does not answer".to_owned()),
@@ -76,7 +105,7 @@ async fn look_for_mark(admin: &Admin) -> Infallible {
         let is_checked =
             found_at.is_some_and(|it| !fails_again || it.elapsed() <= timing.round_every / 2);
         admin.shared.share.set_store_checked(is_checked);
-        report(admin, trouble);
+        report(trouble);
         sleep(timing.round_every / CHECKS_IN_A_ROUND).await;
     }
 }

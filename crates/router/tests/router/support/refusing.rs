@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use backup::{Entry, MemoryStore, Store, StoreError};
@@ -14,7 +14,9 @@ use super::{eventually, now_millis};
 /// Fails when it has answered a number of reads and writes, or refuses to write some files.
 #[derive(Debug)]
 pub struct Refusing {
-    files: MemoryStore,
+    files: Arc<MemoryStore>,
+    /// Writes that begin while this is set never end.
+    pub writes_hang: AtomicBool,
     allowed: AtomicUsize,
     refused: AtomicUsize,
     /// A part of the paths that it does not write.
@@ -26,8 +28,18 @@ pub struct Refusing {
 impl Refusing {
     /// It is empty, and refuses nothing yet.
     pub fn new() -> Arc<Self> {
+        Self::of(Arc::new(MemoryStore::new(now_millis)))
+    }
+
+    /// The same files, with failures of its own.
+    pub fn another_mount(&self) -> Arc<Self> {
+        Self::of(Arc::clone(&self.files))
+    }
+
+    fn of(files: Arc<MemoryStore>) -> Arc<Self> {
         Arc::new(Self {
-            files: MemoryStore::new(now_millis),
+            files,
+            writes_hang: false.into(),
             allowed: usize::MAX.into(),
             refused: 0.into(),
             unwritable: Mutex::default(),
@@ -73,6 +85,9 @@ impl Refusing {
 impl Store for Refusing {
     async fn put(&self, path: &str, content: Bytes) -> Result<(), StoreError> {
         self.admit()?;
+        if self.writes_hang.load(Ordering::SeqCst) {
+            return std::future::pending().await;
+        }
         if self
             .unwritable
             .lock()

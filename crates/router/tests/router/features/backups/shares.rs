@@ -1,5 +1,7 @@
 //! Several routers share the archives.
 
+use std::sync::atomic::Ordering;
+
 use coordination::records::{Record as _, RouterRecord};
 use model::RouterId;
 
@@ -125,4 +127,56 @@ async fn a_router_announces_its_copy_until_that_is_complete() {
     eventually("the copy is announced", &is_announced).await;
     store.refuse(None);
     eventually("the table may move again", async || !is_announced().await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_router_that_cannot_write_is_named_and_gives_up_its_work_until_it_can() {
+    let (things, store) = Things::with_store(|_| {}).await;
+    store.refuse(Some("copies"));
+    things.set_recovery(true).await;
+    let things = things.with_idle_controller().await;
+    let start = async |mount| {
+        let mut options = with_store(things.cluster.options(), mount);
+        options.timing.backups.store_timeout = Duration::from_secs(1);
+        Client::start(options).await
+    };
+    let until_named = async |router: &Client, expected: bool| {
+        eventually("the status says who can't write", async || {
+            let notices = things.router.status().await.unwrap().notices;
+            let names = |it: &String| it.contains(&address(router)) && it.contains("can't write");
+            notices.iter().any(names) == expected
+        })
+        .await;
+    };
+    let first = start(&store).await;
+    let session = things.cluster.store.session();
+    eventually("the first router has begun the copy", async || {
+        let routers = registry::read_routers(&*session).await.unwrap().entries;
+        routers.values().any(|it| !it.value.offer.begun.is_empty())
+    })
+    .await;
+    let mount = store.another_mount();
+    let second = start(&mount).await;
+
+    store.writes_hang.store(true, Ordering::SeqCst);
+    until_named(&first, true).await;
+    things.until_owner(&second).await;
+    things.until_status_shows_the_present().await;
+
+    // The other mount becomes read-only, so no router can write.
+    mount.refuse(Some(""));
+    things.put("g=2 l=2 p=a s=a").await;
+    until_named(&second, true).await;
+
+    store.refuse(None);
+    store.writes_hang.store(false, Ordering::SeqCst);
+    until_named(&first, false).await;
+    things.until_owner(&first).await;
+    things.until_status_shows_the_present().await;
+    let things = Things {
+        router: first,
+        ..things
+    };
+    let latest = json!({"UseLatestRestorableTime": true});
+    assert_eq!(things.restored(latest, "again").await, ["g=2 l=2 p=a s=a"]);
 }
