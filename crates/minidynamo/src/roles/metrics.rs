@@ -449,7 +449,7 @@ fn add_node(text: &mut Exposition, metrics: &datanode::Metrics) {
     );
     text.gauge(
         "minidynamo_index_lag_seconds",
-        "The age of the oldest change that a leader on this node is sending to a global index.",
+        "The age of the oldest change that a leader on this node has yet to deliver to a global index.",
         metrics.index_lag.as_secs_f64(),
     );
     text.add(
