@@ -490,6 +490,9 @@ pub struct DescribeResponse {
     /// Like `0.5.0`. Empty for older releases.
     #[prost(string, tag = "42")]
     pub release: ::prost::alloc::string::String,
+    /// The parts of the node's process that make no progress. Empty for releases before 0.6.0.
+    #[prost(string, repeated, tag = "43")]
+    pub stuck: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RoundTrip {

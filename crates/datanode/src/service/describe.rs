@@ -98,6 +98,7 @@ impl Service {
             round_trips: self.round_trips(request),
             unreachable: self.unreachable(request),
             relayed_by: 0,
+            stuck: Vec::new(),
             release: api::RELEASE.to_owned(),
             zookeeper_distance_millis: self.zookeeper_distance_millis().unwrap_or_default(),
             undecided,
