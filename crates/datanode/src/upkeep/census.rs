@@ -88,7 +88,7 @@ impl Census {
     }
 
     pub(super) fn report_troubles(&self, links: &Links, tables: &TableMap) {
-        let (board, now) = (links.readers.board(), links.clock.now().wall_millis);
+        let board = links.readers.board();
         let abandoned = self
             .abandoned
             .first()
