@@ -1,6 +1,6 @@
 //! What a router says about nodes that are slow, silent, or behind a cut link.
 
-use api::v1::{ListNodesRequest, OkToStopRequest, OkToStopResponse};
+use api::v1::{ListNodesRequest, OkToStopRequest, OkToStopResponse, ReplicaState};
 
 use super::*;
 
@@ -26,7 +26,8 @@ async fn all_reports_reach_a_node_behind_a_cut_link() {
         let nodes = listed.unwrap().into_inner().nodes;
         let shards = router.describe(TABLE, false).await.unwrap().shards;
         let mut replicas = shards.iter().flat_map(|it| &it.replicas);
-        nodes.iter().all(|it| it.reachable) && replicas.all(|it| it.reachable)
+        nodes.into_iter().all(|it| it.status.unwrap().reachable)
+            && replicas.all(|it| it.state() != ReplicaState::Unreachable)
     })
     .await;
 }
