@@ -81,7 +81,7 @@ impl Attempts<'_> {
                 "no session with ZooKeeper at {} within {:?}: {}",
                 self.hosts,
                 self.options.connect_timeout,
-                self.last.lock()
+                *self.last.lock()
             ),
         }
     }
