@@ -1166,6 +1166,36 @@ catalogue! {
         needs: "nearly full disks on all nodes, and deletes in a table whose stream has old images",
         caught_by: Soak("full-streams"),
     }
+    StuckNodeLeads "stuck-node-leads" {
+        mistake: "A node whose process is stuck keeps its leaders.",
+        violates: "a half-broken node costs no more than that node",
+        needs: "a hung read on a leader",
+        caught_by: Test("datanode"),
+    }
+    LateRoundCounts "late-round-counts" {
+        mistake: "The watchdog counts rounds in which its process was paused or starved.",
+        violates: "the watchdog acts only on a standstill",
+        needs: "a process that gets hardly any CPU time",
+        caught_by: Test("watchdog"),
+    }
+    ExitWithoutMajority "exit-without-majority" {
+        mistake: "A stuck node exits although its shards need its vote.",
+        violates: "the watchdog stops no shard",
+        needs: "a stuck node beside a dead one",
+        caught_by: Test("watchdog"),
+    }
+    ExitWithoutRestart "exit-without-restart" {
+        mistake: "A stuck process exits although it could not start again.",
+        violates: "the watchdog stops no shard",
+        needs: "a stuck process while ZooKeeper is down",
+        caught_by: Test("watchdog"),
+    }
+    ExitCountsStuckPeer "exit-counts-stuck-peer" {
+        mistake: "A stuck node counts on peers that are stuck too.",
+        violates: "a fault that all servers share ends none that votes",
+        needs: "storage that hangs for all nodes",
+        caught_by: Test("datanode"),
+    }
     WrongClockLeads "wrong-clock-leads" {
         mistake: "A node keeps its leaderships although other nodes contradict its clock.",
         violates: "a put succeeds within five seconds while a majority is healthy",

@@ -1,11 +1,14 @@
 //! Checks the dependencies between the crates (ARCHITECTURE.md, "The crates").
 //!
-//! Each crate may only depend on the crates in its row, and on `locks`. A new crate needs a new row,
-//! so that its place in the architecture is a deliberate decision.
+//! Each crate may only depend on the crates in its row, and on [`FOR_ALL`]. A new crate needs a
+//! new row, so that its place in the architecture is a deliberate decision.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::Command;
+
+/// The crates that find hangs.
+const FOR_ALL: [&str; 3] = ["locks", "pulse", "watchdog"];
 
 /// The crate, our crates that it may depend on, and external crates that it must never depend on.
 const RULES: &[(&str, &[&str], &[&str])] = &[
@@ -100,6 +103,8 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ("commit", &[], &[]),
     ("features", &[], &[]),
     ("locks", &[], &[]),
+    ("pulse", &[], &["tokio"]),
+    ("watchdog", &["mutants"], &["tonic"]),
     ("stint", &[], &["tokio"]),
     (
         "environment",
@@ -265,11 +270,14 @@ fn crates_depend_only_downwards() {
         for dependency in dependencies(manifest) {
             let ours = manifests.contains_key(&dependency);
             assert!(
-                !ours || dependency == "locks" || allowed.contains(&dependency.as_str()),
+                !ours
+                    || FOR_ALL.contains(&dependency.as_str())
+                    || allowed.contains(&dependency.as_str()),
                 "`{name}` must not depend on `{dependency}`"
             );
+            let brings_tokio = dependency == "watchdog" && forbidden.contains(&"tokio");
             assert!(
-                !forbidden.contains(&dependency.as_str()),
+                !forbidden.contains(&dependency.as_str()) && !brings_tokio,
                 "`{name}` must never see `{dependency}`"
             );
         }
