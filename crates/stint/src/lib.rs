@@ -58,9 +58,11 @@ pub fn long_work<T>(work: impl FnOnce() -> T) -> T {
     work()
 }
 
-/// To be called for each item of a loop that may be long. Does nothing outside of [`long_work`].
+/// To be called for each item of a loop that may be long. It counts as a step for the watchdog,
+/// and yields only within [`long_work`].
 #[inline]
 pub fn give_way() {
+    pulse::beat();
     if let Some(mut stint) = CURRENT.get() {
         stint.give_way();
         CURRENT.set(Some(stint));

@@ -1,4 +1,4 @@
-//! The operating system's file system.
+//! The operating system's file system. The watchdog watches each call that may be slow.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
+use pulse::Work;
 use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 
@@ -55,6 +56,7 @@ impl Disk for RealDisk {
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
+        let _busy = pulse::busy(Work::Files);
         fs::remove_file(path)
     }
 
@@ -71,6 +73,7 @@ impl Disk for RealDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        let _busy = pulse::busy(Work::Files);
         let dir = if dir.as_os_str().is_empty() {
             Path::new(".")
         } else {
@@ -94,6 +97,7 @@ impl Disk for RealDisk {
 
 impl DiskFile for RealFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+        let _busy = pulse::busy(Work::Files);
         let mut done = 0;
         while done < buffer.len() {
             match self.0.read_at(&mut buffer[done..], offset + done as u64) {
@@ -107,14 +111,17 @@ impl DiskFile for RealFile {
     }
 
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
+        let _busy = pulse::busy(Work::Files);
         self.0.write_all_at(bytes, offset)
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        let _busy = pulse::busy(Work::Files);
         self.0.sync_data()
     }
 
     fn preallocate(&self, len: u64) -> io::Result<()> {
+        let _busy = pulse::busy(Work::Files);
         // There the call would reserve `len` more bytes, and cut the file to `len`.
         if cfg!(target_os = "macos") && self.len()? >= len {
             return Ok(());

@@ -55,6 +55,7 @@ impl Shared {
     pub(super) fn run_merges(self: &Arc<Self>) -> Result<(), StoreError> {
         let mut compactor = Compactor::default();
         while !self.is_over() {
+            pulse::beat();
             let lists = self.writer.lock().lists;
             if compactor.round(self)? {
                 self.pause_merges();

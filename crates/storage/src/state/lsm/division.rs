@@ -121,7 +121,9 @@ impl Shared {
                 .into_iter()
                 .zip(ranges)
                 .map(|(thread, range)| match thread {
-                    Some(thread) => thread.join().unwrap_or(Err(Stop::Interrupted)),
+                    Some(thread) => {
+                        pulse::unwatched(|| thread.join()).unwrap_or(Err(Stop::Interrupted))
+                    }
                     None => guarded(range),
                 });
             outcomes.collect()

@@ -67,8 +67,8 @@ impl Alarm {
 
     /// Returns at once if it has rung since the last reset.
     pub(super) fn wait(&self, longest: Duration) {
-        self.rings
-            .wait_while_for(&mut self.has_rung.lock(), |it| !*it, longest);
+        let mut has_rung = self.has_rung.lock();
+        pulse::unwatched(|| self.rings.wait_while_for(&mut has_rung, |it| !*it, longest));
     }
 
     pub(super) fn reset(&self) {

@@ -102,6 +102,7 @@ impl Shared {
     }
 
     fn postpone_flush(&self) {
+        pulse::beat();
         if !std::mem::replace(&mut self.writer.lock().flush_is_postponed, true) {
             tracing::warn!("a flush does not fit on the disk, and waits for free space");
         }

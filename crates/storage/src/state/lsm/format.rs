@@ -88,6 +88,7 @@ pub(super) fn directed<I: DoubleEndedIterator>(
 /// The crate checks some of what it reads with assertions, so a panic counts as damage.
 fn guard<T>(work: impl FnOnce() -> lsm_tree::Result<T>) -> std::io::Result<T> {
     use lsm_tree::Error;
+    pulse::beat();
     let what = match std::panic::catch_unwind(std::panic::AssertUnwindSafe(work)) {
         Ok(Ok(done)) => return Ok(done),
         Ok(Err(Error::Io(error))) => return Err(error),

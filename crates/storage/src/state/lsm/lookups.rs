@@ -135,7 +135,7 @@ impl Readers {
             .lock()
             .calls
             .retain(|it| !Arc::ptr_eq(&it.0, &round));
-        let _ = all_done.recv();
+        let _ = pulse::unwatched(|| all_done.recv());
     }
 
     fn help(&self) {

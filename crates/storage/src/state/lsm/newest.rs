@@ -64,6 +64,7 @@ impl<'a> Newest<'a> {
             };
             self.budget = self.budget.checked_sub(1).ok_or(StoreError::WouldWait)?;
             self.versions += 1;
+            pulse::beat();
             self.work += 1 + entry.bytes() / ENTRY_BYTES;
             let rank = |it: &Entry| (it.seqno, it.value.is_some());
             if newest.as_ref().is_none_or(|it| rank(it) < rank(&entry)) {

@@ -84,7 +84,7 @@ impl Recent {
     }
 
     pub(super) fn resize(&self, bytes: u64) {
-        self.kept.set_capacity(bytes);
+        pulse::unwatched(|| self.kept.set_capacity(bytes));
     }
 
     pub(super) fn hits(&self) -> u64 {
@@ -138,7 +138,10 @@ impl Recent {
         for stripe in &self.stripes {
             *stripe.lock() += 1;
         }
-        self.kept.retain(|key, _| !drops.hides(key, 0));
+        self.kept.retain(|key, _| {
+            pulse::beat();
+            !drops.hides(key, 0)
+        });
     }
 
     /// Updates the cache after a write to the tree.

@@ -28,7 +28,7 @@ impl Shrinking {
             return None;
         }
         self.0.set_len(file.len().checked_sub(PART_BYTES)?).ok()?;
-        std::thread::sleep(begun.elapsed());
+        pulse::unwatched(|| std::thread::sleep(begun.elapsed()));
         Some(self)
     }
 }

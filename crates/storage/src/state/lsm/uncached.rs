@@ -20,6 +20,7 @@ pub(super) fn read(path: &Path, most: u64, mut take: impl FnMut(&[u8]) -> bool) 
     let buffer = &mut buffer[start..][..CHUNK_BYTES];
     let (mut offset, end) = (0, most.min(file.metadata()?.len()));
     while offset < end {
+        let _busy = pulse::busy(pulse::Work::Files);
         let count = match file.read_at(buffer, offset) {
             // The file system wants another alignment.
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => {

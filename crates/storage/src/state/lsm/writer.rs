@@ -186,6 +186,7 @@ impl Shared {
                 writer.note_removal(key, 1);
             }
         }
+        pulse::beat();
         self.recent.wrote(cached);
         self.trim_pending(&mut writer.cursor);
         writer.bytes += bytes;
@@ -201,6 +202,7 @@ impl Shared {
     /// Waits until batches that take this much of the memtable may be written.
     fn admit(&self, bytes: u64) -> Result<MutexGuard<'_, Writer>, StoreError> {
         let mut writer = self.writer.lock();
+        let mut held_back = None;
         loop {
             self.failure.check()?;
             // Sealing the memtable takes two syncs, for which writers need not wait.
@@ -225,8 +227,10 @@ impl Shared {
             let until = if is_full {
                 now + super::LOOK_EVERY
             } else {
-                now + ahead.max(SHORTEST_WAIT)
+                now + ahead.clamp(SHORTEST_WAIT, pulse::IDLE_BEAT)
             };
+            held_back.get_or_insert_with(|| pulse::busy(pulse::Work::HeldBack));
+            pulse::beat();
             self.changed.wait_until(&mut writer, until);
             writer.activity.stalled += now.elapsed();
         }
@@ -235,7 +239,8 @@ impl Shared {
     /// Syncs everything that was written so far. Writers continue meanwhile.
     pub(super) fn sync(&self) -> Result<(), StoreError> {
         // The system reports a failed sync only once, so two must not overlap.
-        let _one_by_one = self.syncing.lock();
+        let _one_by_one = pulse::unwatched(|| self.syncing.lock());
+        let _busy = pulse::busy(pulse::Work::Files);
         let file = self.write_out(&mut self.writer.lock())?;
         self.sync_file(&file)
     }
@@ -289,6 +294,7 @@ impl Shared {
     }
 
     fn sync_file(&self, file: &std::fs::File) -> Result<(), StoreError> {
+        pulse::beat();
         file.sync_data().map_err(|error| {
             let doing = format!("syncing the journal in {}", self.dir.display());
             self.fail(StoreError::io(doing, error))

@@ -241,6 +241,7 @@ impl Blocks {
     }
 
     fn read(&self, place: &Place, kind: BlockType) -> Result<Block> {
+        let _busy = pulse::busy(pulse::Work::Read);
         let descriptors = &self.caches.descriptors;
         if let Some(file) = descriptors.access_for_table(&self.id) {
             return self.read_from(&file, place, kind);
