@@ -139,10 +139,14 @@ impl Search<'_> {
         state.due_millis = self.due_millis(earliest);
     }
 
-    async fn with_steps(&self, rest: impl Future<Output = ()>) {
-        let mut rest = pin!(rest);
-        while timeout(REST_STEP, &mut rest).await.is_err() {
-            self.note_step();
+    /// For a wait on purpose: a rest, or the queue behind another search.
+    async fn with_steps<T>(&self, wait: impl Future<Output = T>) -> T {
+        let mut wait = pin!(wait);
+        loop {
+            match timeout(REST_STEP, &mut wait).await {
+                Ok(output) => return output,
+                Err(_) => self.note_step(),
+            }
         }
     }
 
@@ -196,7 +200,10 @@ impl Search<'_> {
         let (turn, priority) = match is_hurried {
             true if has_clients => (None, Priority::Repair),
             true => (None, Priority::Normal),
-            false => (Some(self.shared.reading.lock().await), Priority::Normal),
+            false => (
+                Some(self.with_steps(self.shared.reading.lock()).await),
+                Priority::Normal,
+            ),
         };
         let slice = links.scheduler.background(priority).await;
         let table = Arc::clone(links.tables.borrow().get(&shard.table)?);

@@ -9,12 +9,12 @@ use std::time::Duration;
 use api::internal::{DescribeRequest, DescribeResponse};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
-use model::NodeId;
+use model::{NodeId, TableId};
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Status};
 
 use super::DataNodes;
-use super::ask::Question;
+use super::ask::{Purpose, Question};
 use crate::core::directory::Snapshot;
 
 /// A node that has just started answers within this time, before the router has reconnected.
@@ -76,7 +76,16 @@ impl DataNodes {
             };
             has_relay_failed |= relay.is_some() && status.code() != Code::FailedPrecondition;
         }
-        has_relay_failed
+        has_relay_failed && !self.answers_briefly(known, node).await
+    }
+
+    /// A node may need very long to list its replicas. A question for no table costs it nothing.
+    async fn answers_briefly(&self, known: &Snapshot, node: NodeId) -> bool {
+        let question =
+            Question::totals(Some(TableId(u64::MAX))).within(self.timing.describe_timeout);
+        self.ask_one(Purpose::Report(known), node, question)
+            .await
+            .is_ok()
     }
 
     fn relays_to(&self, known: &Snapshot, node: NodeId) -> Vec<NodeId> {

@@ -190,15 +190,16 @@ async fn split_obstacles(
 
 /// The number of items and their size, by the replica of each shard that has applied most.
 pub(crate) async fn size(admin: &Admin, table: &Table) -> (u64, u64) {
-    size_in(&estimate(admin, &[table]).await, table)
+    size_in(&by_table(&estimate(admin, &[table]).await), table)
 }
 
 /// The same for several tables. It asks each node once.
 pub(crate) async fn sizes(admin: &Admin, tables: Vec<&Table>) -> BTreeMap<TableId, (u64, u64)> {
     let answers = estimate(admin, &tables).await;
+    let replicas = by_table(&answers);
     tables
         .iter()
-        .map(|table| (table.id, size_in(&answers, table)))
+        .map(|table| (table.id, size_in(&replicas, table)))
         .collect_tree()
 }
 
@@ -219,10 +220,23 @@ async fn estimate(admin: &Admin, tables: &[&Table]) -> Answers {
         .await
 }
 
-fn size_in(answers: &Answers, table: &Table) -> (u64, u64) {
+type ByTable<'a> = BTreeMap<TableId, Vec<&'a ReplicaStatus>>;
+
+fn by_table(answers: &Answers) -> ByTable<'_> {
+    let mut tables = ByTable::new();
+    for replica in answers.values().flatten().flat_map(|it| &it.replicas) {
+        tables
+            .entry(TableId(replica.table))
+            .or_default()
+            .push(replica);
+    }
+    tables
+}
+
+fn size_in(replicas: &ByTable<'_>, table: &Table) -> (u64, u64) {
     let mut shards: BTreeMap<u32, &ReplicaStatus> = BTreeMap::new();
-    for ((_, shard), replica) in by_replica(answers, table.id) {
-        let newest = shards.entry(shard).or_insert(replica);
+    for &replica in replicas.get(&table.id).into_iter().flatten() {
+        let newest = shards.entry(replica.shard).or_insert(replica);
         if replica.applied_index > newest.applied_index {
             *newest = replica;
         }
@@ -344,13 +358,13 @@ mod tests {
         let mut world = World::new(&[[1, 2, 3]]);
         world.remove(0, &[2, 3]);
         world.replica(0, 1).items = 10;
-        assert_eq!(size_in(&world.answers, &world.table).0, 10);
+        assert_eq!(size_in(&by_table(&world.answers), &world.table).0, 10);
         for child in world.table.shards[0].children(100).unwrap() {
             world.host(&child, &[2]);
             world.replica(child.number, 2).items = 6;
         }
-        assert_eq!(size_in(&world.answers, &world.table).0, 12);
+        assert_eq!(size_in(&by_table(&world.answers), &world.table).0, 12);
         world.table.split(0, 100);
-        assert_eq!(size_in(&world.answers, &world.table).0, 12);
+        assert_eq!(size_in(&by_table(&world.answers), &world.table).0, 12);
     }
 }
