@@ -35,6 +35,7 @@
 //! | [`collect`] | removes what is older than the recovery period |
 //! | [`expired`] | finds the scheduled backups that may be deleted |
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 #![warn(missing_docs)]
 
 #[macro_use]

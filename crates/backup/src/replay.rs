@@ -18,6 +18,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{self, StreamExt as _};
 use model::{IndexWrite, Key, Timestamp};
+use watchdog::tasks::spawn_owned;
 
 use crate::folder::MISSING;
 use crate::lineage::Lineage;
@@ -216,7 +217,7 @@ type ChangeFile = Result<(Header, Vec<ChangeLine>), Error>;
 /// A read must go on while the caller loads, or its time would run out.
 fn begin_read(folder: &Folder, name: FileName) -> BoxFuture<'static, ChangeFile> {
     let folder = folder.clone();
-    let read = tokio::spawn(async move { folder.read_changes(&name).await });
+    let read = spawn_owned(async move { folder.read_changes(&name).await });
     Box::pin(async { read.await.map_err(|error| StoreError(error.to_string()))? })
 }
 

@@ -40,6 +40,7 @@ use locks::{Mutex, watch};
 use model::limits::MAX_ZNODE_BYTES;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, sleep_until};
+use watchdog::tasks::spawn_owned;
 
 use self::pace::Pace;
 use crate::{
@@ -293,7 +294,7 @@ impl Coordination for Joined {
             })
         };
         if let Some(slot) = slot {
-            tokio::spawn(self.clone().pump(slot));
+            spawn_owned(self.clone().pump(slot));
         } else {
             self.arrived.notify_one();
         }

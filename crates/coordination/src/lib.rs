@@ -40,6 +40,8 @@
 //! process that may act only while its session lives must stop at that point. Versions additionally
 //! fence its late writes.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods))]
+
 #[macro_use]
 #[path = "../../../tools/mutants/src/site.rs"]
 mod mutant;

@@ -183,6 +183,9 @@ pub struct RouterRecord {
     /// Why it can't use the cluster's backup store. The router updates this while it runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_store_trouble: Option<String>,
+    /// Its stuck parts and panicked tasks. The router updates this while it runs.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub trouble: String,
     /// Which background work it can take. The router updates this while it runs.
     #[serde(default, skip_serializing_if = "RouterOffer::is_empty")]
     pub offer: RouterOffer,
@@ -487,6 +490,7 @@ mod tests {
                     release: String::new(),
                     backup_store: None,
                     backup_store_trouble: None,
+                    trouble: String::new(),
                     offer: RouterOffer::default(),
                     distances: RouterDistances::default(),
                     security: RouterSecurity::default(),
@@ -502,6 +506,7 @@ mod tests {
                     release: String::new(),
                     backup_store: None,
                     backup_store_trouble: None,
+                    trouble: String::new(),
                     offer: RouterOffer::default(),
                     distances: RouterDistances::default(),
                     security: RouterSecurity::default(),

@@ -53,6 +53,13 @@ impl Admission {
         if operations < self.max_operations && in_flight < self.max_bytes {
             return Ok(permit);
         }
+        // Hung reads keep their permits. That is no overload, and another replica can serve.
+        if watchdog::is_stuck() {
+            return Err(Error::new(
+                Reason::NoLeader,
+                "this data node is stuck; retry",
+            ));
+        }
         Err(overloaded("too many requests are in flight on this node"))
     }
 }

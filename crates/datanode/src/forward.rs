@@ -18,6 +18,7 @@ use rpc::local::LocalNodes;
 use rpc::{ConnectionPool, NotSent, Outcome, Timing};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout_at};
+use watchdog::tasks::spawn_owned_on;
 
 use crate::admission::overloaded;
 use crate::operation::{Request, ShardResult, Shortcut};
@@ -96,7 +97,7 @@ impl Forwarder {
         match self.nodes.submit(to, operation, deadline) {
             Err(refused) => reply.fail(Some(to), not_sent(refused)),
             Ok(outcome) => {
-                runtime.spawn(async move {
+                spawn_owned_on(runtime, async move {
                     // Dropping `outcome` cancels the operation, and the leader is notified.
                     let outcome = tokio::select! {
                         biased;

@@ -26,6 +26,8 @@
 //! threads come from an [`Environment`](environment::Environment), disk and store from a
 //! [`Storage`].
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods))]
+
 #[macro_use]
 #[path = "../../../tools/mutants/src/site.rs"]
 mod mutant;

@@ -15,6 +15,7 @@
 //! | `space` | watches the free disk space |
 //! | `sampler` | measures how the node uses its disk |
 //! | `clock_check` | compares the wall clock with those of other nodes |
+//! | `stepping_aside` | finds out whether a stuck node may leave the cluster |
 
 mod assembly;
 mod catch_up;
@@ -35,6 +36,7 @@ mod sampler;
 mod server;
 mod space;
 mod splitter;
+mod stepping_aside;
 mod supervisor;
 
 use std::collections::BTreeMap;
@@ -179,7 +181,8 @@ impl Instance {
         );
         let failed = Failed::new(patient);
         let dir = options.data_dir.display().to_string();
-        let opened = offload.run(move || open(options, limits, data_dir, promised, failed));
+        let opening = move || open(options, limits, data_dir, promised, failed);
+        let opened = offload.run(|| pulse::unwatched(opening));
         let opened = opened.await.map_err(|error| StartError::Data {
             dir,
             detail: error.to_string(),
@@ -334,7 +337,7 @@ impl Instance {
             while Arc::strong_count(&store) > 1 {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
-            let _ = offload.run(move || drop(store)).await;
+            let _ = offload.run(|| pulse::unwatched(|| drop(store))).await;
         };
         // If it stays open, the restart says so.
         let _ = tokio::time::timeout(PATIENCE, closed).await;

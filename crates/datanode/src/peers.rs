@@ -23,6 +23,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tonic::transport::Error;
+use watchdog::tasks::{restarting, spawn_owned};
 
 use self::outbox::{Lane, Outbox};
 use crate::wire::{self, PeerMessage};
@@ -107,9 +108,16 @@ impl Peers {
         let _context = self.runtime.enter();
         let outbox = Arc::new(Outbox::new(self.scheduler.clone(), self.empty_frame(node)));
         let connection = || client_for(node, &self.network, &address, &timing());
-        let stream = |lane| connection().map(|it| carry(node, it, outbox.clone(), lane));
-        let (main, express, bulk) = (stream(Lane::Main)?, stream(Lane::Express)?, connection()?);
-        let task = self.runtime.spawn(async {
+        let stream = |lane| {
+            let client = connection()?;
+            let outbox = outbox.clone();
+            let start = move || carry(node, client.clone(), outbox.clone(), lane);
+            Ok::<_, Error>(restarting("Raft's messages", start))
+        };
+        let main = stream(Lane::Main)?;
+        let express = stream(Lane::Express)?;
+        let bulk = connection()?;
+        let task = spawn_owned(async {
             futures::join!(main, express);
         });
         Ok(Link {

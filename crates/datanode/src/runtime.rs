@@ -172,6 +172,9 @@ impl Runtime {
                 fetches: fetches.clone(),
                 syncs: syncs.clone(),
                 transport: transport.clone(),
+                fails_when_hung: parts.tuning.fails_when_hung,
+                hung_disk: None,
+                is_stuck: false,
                 failed: failed.clone(),
             };
             let name = format!("shards-{number}");
@@ -228,7 +231,7 @@ impl Drop for Runtime {
 
 fn join(stages: Vec<Box<dyn Running>>) {
     for stage in stages {
-        stage.join();
+        pulse::unwatched(|| stage.join());
     }
 }
 

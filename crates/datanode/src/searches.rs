@@ -17,6 +17,7 @@ use shard::{CodeMemory, ReadError, Searcher, Searching, StateMachine, Ticket};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
+use watchdog::tasks::spawn_owned_on;
 
 use crate::admission::overloaded;
 use crate::operation::{Reply, ShardResult};
@@ -88,9 +89,12 @@ impl Searches {
         let ended = (replica.searcher.has_ended()).then(|| std::mem::replace(replica, create()));
         let (this, replica, ticket) = (self.clone(), replica.clone(), machine.search_ticket());
         drop(replicas);
-        self.runtime.spawn(async move {
+        spawn_owned_on(&self.runtime, async move {
             if let Some(ended) = ended {
-                let _ = this.offload.run(move || ended.searcher.release()).await;
+                let _ = this
+                    .offload
+                    .run(move || pulse::unwatched(|| ended.searcher.release()))
+                    .await;
             }
             this.serve(replica, search, ticket, (reply, leader)).await;
         });
@@ -169,7 +173,8 @@ impl Searches {
         work: impl FnOnce() -> Result<T, ReadError> + Send + 'static,
     ) -> Result<T, Error> {
         let _thread = self.threads.acquire().await;
-        match self.offload.run(work).await {
+        // One step may pass all codes, or wait for a step that does.
+        match self.offload.run(|| pulse::unwatched(work)).await {
             Ok(result) => result.map_err(|error| unreadable(&error)),
             Err(error) => Err(Error::new(Reason::NoLeader, format!("{error}; retry"))),
         }

@@ -28,6 +28,7 @@ use model::{CollectTree as _, NodeId, TableId};
 use rpc::local::{Answers, LocalNode, Operations};
 use storage::state::StateStore;
 use tonic::{Request, Response, Status, Streaming};
+use watchdog::tasks::spawn_owned;
 
 use crate::admission::Admission;
 use crate::device::Place;
@@ -115,7 +116,7 @@ impl DataNode for Service {
         let (receiver, stopped) = (self.receiver.clone(), self.stopped());
         // Use a separate task, because this call is dropped as soon as the sender disconnects. The
         // received data must be cleaned up before the shard may receive another snapshot.
-        let task = tokio::spawn(async move {
+        let task = spawn_owned(async move {
             tokio::select! {
                 biased;
                 () = stopped => Err(Status::unavailable("the node is shutting down")),

@@ -41,6 +41,7 @@ use futures::FutureExt;
 use model::{Shard, ShardId, TableId};
 use shard::{Configured, ReadHandle};
 use tokio::time::Instant;
+use watchdog::tasks::{restarting, surviving};
 
 use self::census::Census;
 use self::expiry::Searches;
@@ -48,6 +49,8 @@ use self::feed::Feeder;
 pub(crate) use self::links::{Limits as FeedLimits, Links, TableMap, Tables};
 use self::stalls::Check;
 
+/// What `status` calls these tasks.
+pub(crate) const TASK: &str = "indexes, streams and TTL";
 /// How often the node looks at the replicas that have changed. It also looks when a table has
 /// changed, so that a new index gets its first writes at once.
 const TICK: Duration = Duration::from_millis(200);
@@ -107,7 +110,7 @@ pub(crate) async fn run(links: Arc<Links>) -> Infallible {
         led: BTreeMap::new(),
         searches: Arc::default(),
         census: Census::default(),
-        limited: Duties::default(),
+        limited: Duties::new(TASK),
         sweep: (BTreeSet::new(), Instant::now()),
         clock: (links.clock.now().wall_millis, Instant::now()),
         space_was_short: false,
@@ -125,6 +128,8 @@ pub(crate) async fn run(links: Arc<Links>) -> Infallible {
 }
 
 impl Dispatcher {
+    /// The test of a panic finds this function by its symbol.
+    #[inline(never)]
     fn tick(&mut self) {
         let mut shards = self.links.readers.board().take_changed();
         self.follow_tables(&mut shards);
@@ -136,7 +141,10 @@ impl Dispatcher {
         if let Some(large) = self.census.share_space(&self.links) {
             let large = large.into_iter().map(|shard| (shard, ()));
             self.limited.set(large, |&shard, ()| {
-                settle::limit_as_follower(Arc::clone(&self.links), shard)
+                let links = Arc::clone(&self.links);
+                restarting(TASK, move || {
+                    settle::limit_as_follower(Arc::clone(&links), shard)
+                })
             });
         }
         self.census.report_troubles(&self.links, &self.tables);
@@ -224,16 +232,23 @@ impl Dispatcher {
             let attribute = it.clone();
             (Duty::Expiry { attribute }, Work::Expiry(it))
         });
-        let duties = self.led.entry(shard).or_default();
+        let duties = self.led.entry(shard).or_insert_with(|| Duties::new(TASK));
         duties.set(changes.into_iter().chain(expiry).chain(roll), |_, work| {
             let (links, reader) = (Arc::clone(links), reader.clone());
-            match work {
+            let board = Arc::clone(links.readers.board());
+            let task = match work {
                 Work::Changes(configured) => lead(links, reader, configured.clone()).boxed(),
                 Work::Expiry(attribute) => Arc::clone(&self.searches)
                     .run(links, reader, attribute.to_owned())
                     .boxed(),
                 Work::Roll(stream, age_millis) => {
                     roll::run(links, reader, stream, age_millis).boxed()
+                }
+            };
+            async move {
+                if surviving(TASK, task).await.is_none() {
+                    // The next look starts it again, from the shard's present state.
+                    board.note_change(shard);
                 }
             }
         });

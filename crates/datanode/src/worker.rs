@@ -233,6 +233,7 @@ impl Worker {
             Input::Room(room) => self.disks.room = room,
             Input::WrongClock(_) if mutant!(WrongClockLeads) => {}
             Input::WrongClock(wrong) => self.disks.wrong_clock = wrong,
+            Input::Stuck(is_stuck) => self.disks.is_stuck = is_stuck,
             Input::Unsound(shards) => self.set_unsound(shards, turn),
             Input::Withdrawn {
                 shard,

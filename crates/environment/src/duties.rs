@@ -2,28 +2,34 @@
 
 use std::collections::BTreeMap;
 
+use futures::FutureExt as _;
 use tokio::task::{AbortHandle, JoinSet};
+use watchdog::tasks::surviving;
 
 /// Tasks by their keys. A key contains all that its task depends on, so that a change of it
 /// replaces the task. Dropping this ends all tasks.
+///
+/// A task that panics is reported, and ends after a pause.
 #[derive(Debug)]
 pub struct Duties<K> {
+    name: &'static str,
     tasks: JoinSet<()>,
     running: BTreeMap<K, AbortHandle>,
 }
 
-impl<K> Default for Duties<K> {
-    fn default() -> Self {
+impl<K: Ord> Duties<K> {
+    /// `name` says what the tasks are for.
+    pub fn new(name: &'static str) -> Self {
         Self {
+            name,
             tasks: JoinSet::new(),
             running: BTreeMap::new(),
         }
     }
-}
 
-impl<K: Ord> Duties<K> {
     /// Aborts the tasks that are not `wanted`. Calls `start` for each wanted key without a running
     /// task, with the value beside the key. So a task that has ended begins again.
+    #[expect(clippy::disallowed_methods, reason = "`surviving` reports a panic")]
     pub fn set<V, F: Future + Send + 'static>(
         &mut self,
         wanted: impl IntoIterator<Item = (K, V)>,
@@ -40,8 +46,8 @@ impl<K: Ord> Duties<K> {
         });
         for (key, value) in wanted {
             self.running.entry(key).or_insert_with_key(|key| {
-                let work = start(key, value);
-                self.tasks.spawn(futures::FutureExt::map(work, drop))
+                let work = surviving(self.name, start(key, value).map(drop));
+                self.tasks.spawn(work.map(drop))
             });
         }
     }
@@ -73,7 +79,7 @@ mod tests {
 
     #[tokio::test]
     async fn exactly_the_wanted_tasks_run() {
-        let mut duties = Duties::default();
+        let mut duties = Duties::new("a test");
         let mut first = want(&mut duties, "abc");
         first.remove(&'c');
         duties.ended().await;

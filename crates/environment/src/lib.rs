@@ -14,6 +14,8 @@
 //! from the thread's generator, which is seeded by the operating system. With these replaced, a
 //! process is deterministic.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods))]
+
 #[macro_use]
 #[path = "../../../tools/mutants/src/site.rs"]
 mod mutant;
@@ -41,7 +43,7 @@ pub use memory::{
 };
 pub use network::{
     Connection, Incoming, Listen, Network, Protection, Resolved, Socket, Stream, Tcp, UntilStopped,
-    look_up, resolve,
+    look_up, look_up_anew, resolve,
 };
 pub use offload::{Offload, Panicked};
 pub use scheduler::{

@@ -22,7 +22,7 @@ use connections::Accepted;
 use lingering::Lingering;
 
 pub use connections::Connection;
-pub use names::{Resolved, look_up, resolve};
+pub use names::{Resolved, look_up, look_up_anew, resolve};
 pub use tcp::Tcp;
 
 /// Opens and accepts connections.

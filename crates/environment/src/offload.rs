@@ -3,11 +3,16 @@
 //! A disk that hangs keeps each thread that touches it, also after the caller has given up. A runtime
 //! whose pool is used up stops altogether. So each way to block has a share of the pool, and work
 //! keeps its place until it returns.
+//!
+//! The watchdog watches each job. So work that may take seconds must report its steps with
+//! [`stint::give_way`], or run [unwatched](pulse::unwatched). Each read of a block is a step.
 
 use std::any::Any;
 use std::fmt;
 
+use pulse::Work;
 use tokio::sync::Semaphore;
+use watchdog::tasks::spawn_owned_on;
 
 const AWAITED_THREADS: usize = 256;
 const SPAWNED_THREADS: usize = 512;
@@ -62,6 +67,7 @@ impl Offload {
     /// Runs short work on the calling thread although it may wait for a disk. Another thread takes
     /// over this thread's other tasks meanwhile, which costs a few microseconds.
     pub fn in_place<T>(self, work: impl FnOnce() -> T) -> T {
+        let _busy = pulse::busy(Work::Job);
         match self {
             Self::Threads if has_threads() => tokio::task::block_in_place(work),
             _ => work(),
@@ -74,7 +80,7 @@ impl Offload {
         match self {
             Self::Threads => match SPAWNED.try_acquire() {
                 Ok(place) => drop(runtime.spawn_blocking(holding(place, work))),
-                Err(_) => drop(runtime.spawn(within(&SPAWNED, work))),
+                Err(_) => drop(spawn_owned_on(runtime, within(&SPAWNED, work))),
             },
             Self::Inline => work(),
         }
@@ -121,6 +127,7 @@ async fn within_boxed(
 fn holding<P, T>(place: P, work: impl FnOnce() -> T) -> impl FnOnce() -> T {
     move || {
         let _place = place;
+        let _busy = pulse::busy(Work::Job);
         stint::long_work(work)
     }
 }

@@ -29,6 +29,7 @@ use locks::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+use watchdog::tasks::spawn_loop;
 
 pub use self::applicant::Applicant;
 pub use self::demand::Demand;
@@ -389,10 +390,11 @@ impl Scheduler {
 
     fn keep_ticking(&self) {
         if !self.0.is_ticking.load(Relaxed)
-            && let Ok(runtime) = Handle::try_current()
+            && Handle::try_current().is_ok()
             && !self.0.is_ticking.swap(true, Relaxed)
         {
-            runtime.spawn(self.clone().tick());
+            let scheduler = self.clone();
+            spawn_loop("scheduling", move || scheduler.clone().tick());
         }
     }
 

@@ -9,10 +9,12 @@ use std::fmt;
 use std::io;
 use std::thread::JoinHandle;
 
+use pulse::Work;
+
 /// Whether a step may wait for work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wait {
-    /// Waits until there is work.
+    /// Waits until there is work, but beats its [`pulse`] or returns after [`pulse::IDLE_BEAT`].
     ForWork,
     /// Returns immediately.
     Never,
@@ -33,6 +35,11 @@ pub enum Step {
 pub trait Stage: Send + 'static {
     /// A short name for threads and traces.
     fn name(&self) -> &str;
+
+    /// What its thread is busy with, for the watchdog. It is busy until the stage ends.
+    fn work(&self) -> Work {
+        Work::Stage
+    }
 
     /// Processes the queued work.
     fn step(&mut self, wait: Wait) -> Step;
@@ -65,7 +72,12 @@ impl Threads for SystemThreads {
     fn start(&self, mut stage: Box<dyn Stage>) -> io::Result<Box<dyn Running>> {
         let thread = std::thread::Builder::new()
             .name(stage.name().to_owned())
-            .spawn(move || while stage.step(Wait::ForWork) != Step::Ended {})?;
+            .spawn(move || {
+                let _busy = pulse::busy(stage.work());
+                while stage.step(Wait::ForWork) != Step::Ended {
+                    pulse::beat();
+                }
+            })?;
         Ok(Box::new(Thread(thread)))
     }
 

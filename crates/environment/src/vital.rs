@@ -13,6 +13,8 @@ use std::panic::AssertUnwindSafe;
 
 use futures::FutureExt as _;
 use locks::watch;
+use tokio::task::JoinHandle;
+use watchdog::tasks::spawn_owned;
 
 /// Supervises one such task.
 pub struct Vital {
@@ -33,8 +35,15 @@ impl Vital {
         Self { name, stop, fail }
     }
 
-    /// Runs the task until it ends.
-    pub async fn watch(self, task: impl Future<Output = Result<(), String>>) {
+    /// Starts the task.
+    pub fn spawn(
+        self,
+        task: impl Future<Output = Result<(), String>> + Send + 'static,
+    ) -> JoinHandle<()> {
+        spawn_owned(self.watch(task))
+    }
+
+    async fn watch(self, task: impl Future<Output = Result<(), String>>) {
         // The task's state is not used after a panic, so it may be inconsistent.
         let reason = match AssertUnwindSafe(task).catch_unwind().await {
             Ok(Ok(())) if *self.stop.borrow() => return,

@@ -10,7 +10,7 @@
  *   compaction_backlog_bytes: number, recent_millis: number, recent_written_bytes: number, recent_cache_hits: number,
  *   recent_cache_misses: number, recent_disk_reads: number, recent_disk_read_micros: number, limits: string[]}} Storage
  * @typedef {{cluster_id: string, tables: number, shards: number, nodes: DataNode[],
- *   routers: {address: string, controller: boolean, dynamodb_address?: string, zookeeper_distance_millis?: number}[],
+ *   routers: {address: string, controller: boolean, trouble?: string, dynamodb_address?: string, zookeeper_distance_millis?: number}[],
  *   problems: {table: string, shard: number, reason: string, detail: string}[], under_replicated_shards: number,
  *   quarantined_replicas: number, behind_replicas: number, notices?: string[], outdated?: string,
  *   backups?: {table: string, trouble: string | null}[], triggers?: Trigger[], zones?: Zone[], homes?: Home[],

@@ -30,6 +30,7 @@ pub(crate) mod mount;
 pub mod router;
 pub mod security;
 pub mod server;
+pub mod stuck;
 pub mod timing;
 pub mod triggers;
 pub mod zookeeper;

@@ -60,7 +60,7 @@ pub(crate) fn routes(
     router: InProcess,
     has_keys: bool,
     is_in_memory: bool,
-    requests: impl Fn() -> Vec<RequestMetrics> + Send + 'static,
+    requests: impl Fn() -> Vec<RequestMetrics> + Clone + Send + 'static,
 ) -> Router {
     let history = History::start(requests);
     let points = async move |Path(after): Path<u64>| {

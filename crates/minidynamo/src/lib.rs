@@ -13,6 +13,8 @@
 //! Standard output is only for results: a command's output, or the line that says that a role is
 //! ready. Everything else goes to standard error.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods))]
+
 pub mod bench;
 pub mod cli;
 pub mod client_args;

@@ -23,5 +23,6 @@ pub mod router;
 mod security;
 pub mod server;
 mod signals;
+mod stuck;
 pub(crate) mod sync;
 mod zookeeper;

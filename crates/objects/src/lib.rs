@@ -3,6 +3,8 @@
 //! Opening a store only checks its URL and settings. So a store that is away keeps no router from
 //! starting: its requests fail until it is back.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods))]
+
 mod bucket;
 mod container;
 mod directory;

@@ -31,6 +31,7 @@
 //! requests get `COORDINATION_UNAVAILABLE` until the store is back: administration, requests for
 //! unknown tables, and transactions over several shards. Background work pauses.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 // The modules are private. Their documentation is for readers of the code.
 #![allow(rustdoc::private_intra_doc_links)]
 

@@ -28,7 +28,9 @@ use coordination::registry;
 use coordination::{Coordination, Joined, SessionState};
 use model::{ClusterId, RouterId};
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
+use watchdog::tasks::{restarting, spawn_owned};
 
 use crate::core::access::{last_used, revoked};
 use crate::core::background::backoff::Backoff;
@@ -221,23 +223,48 @@ async fn serve(
         leaders: &database.data_nodes.leaders,
     };
     let complete = || health::set(&database.health, true, "");
+    let admin = database.own_admin();
+    let store = &*session.store;
+    let _announcing = start_announcing(database, session, record);
+    let following = restarting("the list of tables", || {
+        sync.run(Arc::clone(&session.store), complete)
+    });
     tokio::select! {
         biased;
-        () = watch_session(database, session) => "the session has expired".to_owned(),
-        end = sync.run(Arc::clone(&session.store), complete) => end.to_string(),
-        () = Box::pin(controller::driver::run(database, session)) => "the controller has ended".to_owned(),
-        () = Box::pin(duties::run(database.own_admin(), session)) =>
+        () = restarting("a ZooKeeper session", || watch_session(database, session)) =>
             "the session has expired".to_owned(),
-        () = Box::pin(supervisor::run(database, triggers, session)) => "the session has expired".to_owned(),
-        () = Box::pin(follow(database.own_admin(), &*session.store)) =>
+        end = following => end.to_string(),
+        () = restarting("the controller", || controller::driver::run(database, session)) =>
+            "the controller has ended".to_owned(),
+        () = restarting("backups, exports and imports", || duties::run(admin, session)) =>
+            "the session has expired".to_owned(),
+        () = restarting("triggers", || supervisor::run(database, triggers, session)) =>
+            "the session has expired".to_owned(),
+        () = restarting("reports on backups", || follow(admin, store)) =>
             "the reports on backups have ended".to_owned(),
-        () = takeover::run(&database.transactions, session) =>
+        () = restarting("recovering transactions", || takeover::run(&database.transactions, session)) =>
             "the watch on other routers has ended".to_owned(),
-        never = Box::pin(store_check::run(database.own_admin(), &*session.store)) => match never {},
-        never = Box::pin(last_used::run(database.own_admin(), &*session.store)) => match never {},
-        never = Box::pin(revoked::run(database.own_admin(), &*session.store)) => match never {},
-        never = announce(database, session, record.clone()) => match never {},
+        never = restarting("the check of the backup store", || store_check::run(admin, store)) => match never {},
+        never = restarting("the last use of keys", || last_used::run(admin, store)) => match never {},
+        never = restarting("revoked keys", || revoked::run(admin, store)) => match never {},
     }
+}
+
+/// It has its own task, so that it can report that the session's task is stuck.
+fn start_announcing(
+    database: &Arc<Database>,
+    session: &Arc<Session>,
+    record: &RouterRecord,
+) -> AbortOnDropHandle<Infallible> {
+    let database = Arc::clone(database);
+    let session = Arc::clone(session);
+    let record = record.clone();
+    AbortOnDropHandle::new(spawn_owned(async move {
+        restarting("the router's record", || {
+            announce(&database, &session, record.clone())
+        })
+        .await
+    }))
 }
 
 /// Keeps the router's record up to date.
@@ -249,6 +276,7 @@ async fn announce(database: &Database, session: &Session, mut record: RouterReco
         let next = RouterRecord {
             security: database.security(),
             backup_store_trouble: database.backup_store_trouble(),
+            trouble: watchdog::troubles().join("; "),
             offer: share::offer(admin),
             distances: zookeeper::distances(admin, &*session.store),
             ..record.clone()

@@ -13,6 +13,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tonic_health::server::HealthReporter;
 use tracing::{info, warn};
+use watchdog::tasks::spawn_loop;
 
 use crate::core::access::keyring::Keyring;
 use crate::core::database::Database;
@@ -116,7 +117,7 @@ async fn listen(
     let (fail, failed) = watch::channel(None);
     let vital = |name| Vital::new(name, &stopping, &fail);
     let serving = async { serving.await.map_err(|error| error.to_string()) };
-    let server = tokio::spawn(vital("the gRPC server of the router").watch(serving));
+    let server = vital("the gRPC server of the router").spawn(serving);
     let dynamodb_address = dynamodb_listeners.first().map(Incoming::local_addr);
     let dynamodb_address = dynamodb_address.transpose().map_err(cant_listen)?;
     let open_dynamodb = CancellationToken::new();
@@ -129,11 +130,13 @@ async fn listen(
             let service = service.under(controls.clone());
             let (open, stop) = (open_dynamodb.clone(), stop_server.clone());
             let serving = serve_dynamodb(service, options, dynamodb_listeners, open, stop);
-            tokio::spawn(vital("the server for DynamoDB's protocol").watch(serving))
+            vital("the server for DynamoDB's protocol").spawn(serving)
         });
-    let health = server::report_health(reporter, database.health.subscribe());
-    let reach = crate::core::serving::run(Arc::clone(&database));
-    let health = tokio::spawn(join(health, reach));
+    let checked = Arc::clone(&database);
+    let health = spawn_loop("the router's health checks", move || {
+        let health = server::report_health(reporter.clone(), checked.health.subscribe());
+        join(health, crate::core::serving::run(Arc::clone(&checked)))
+    });
     let record = first_record(&database.options, &advertised, dynamodb_address);
     let session = registration::run(
         Arc::clone(&database),
@@ -141,7 +144,7 @@ async fn listen(
         record,
         stop_session.clone(),
     );
-    let session = tokio::spawn(vital("the router's connection to ZooKeeper").watch(session));
+    let session = vital("the router's connection to ZooKeeper").spawn(session);
     info!(%address, %advertised, "the router listens");
     Ok(RouterService {
         address,
@@ -187,6 +190,7 @@ fn first_record(options: &Options, advertised: &str, dynamodb: Option<SocketAddr
     RouterRecord {
         backup_store: options.backup_store_url.clone(),
         backup_store_trouble: None,
+        trouble: String::new(),
         offer: RouterOffer::default(),
         distances: RouterDistances::default(),
         level: options.level,

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::Streaming;
 use tracing::{debug, info, warn};
+use watchdog::tasks::{spawn_owned, surviving};
 
 use crate::connect::{Client, client_for, connected_client_for};
 use crate::distance::RoundTrip;
@@ -77,8 +78,19 @@ impl Connection {
             client: Mutex::new(None),
             stop: CancellationToken::new(),
         });
-        let run = Arc::clone(&connection).run(timing);
-        tokio::spawn(connection.stop.clone().run_until_cancelled_owned(run));
+        let kept = Arc::clone(&connection);
+        let run = async move {
+            while surviving(
+                "a connection to a data node",
+                Arc::clone(&kept).run(timing.clone()),
+            )
+            .await
+            .is_none()
+            {
+                kept.disconnect();
+            }
+        };
+        spawn_owned(connection.stop.clone().run_until_cancelled_owned(run));
         connection
     }
 
@@ -145,6 +157,14 @@ impl Connection {
         client_for(self.node, &self.network, &self.address.borrow(), timing)
     }
 
+    /// Ends the operations in flight, after their stream has ended.
+    fn disconnect(&self) {
+        self.is_in_doubt.store(true, Ordering::Relaxed);
+        self.direct.store(None);
+        *self.client.lock() = None;
+        self.multiplexer.close();
+    }
+
     async fn run(self: Arc<Self>, timing: Timing) {
         let (first_backoff, max_backoff) = timing.reconnect;
         let mut backoff = first_backoff;
@@ -171,10 +191,7 @@ impl Connection {
                 failure = carry => failure,
             };
             drop(local);
-            self.is_in_doubt.store(true, Ordering::Relaxed);
-            self.direct.store(None);
-            *self.client.lock() = None;
-            self.multiplexer.close();
+            self.disconnect();
             if self.local.get(self.node, &address.borrow()).is_some() {
                 continue;
             }

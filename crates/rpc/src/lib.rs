@@ -15,6 +15,8 @@
 //! The pool retries an unreachable node in the background, with back-off. Meanwhile it refuses
 //! operations for that node at once, so that the caller can try another replica.
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods))]
+
 #[macro_use]
 #[path = "../../../tools/mutants/src/site.rs"]
 mod mutant;

@@ -11,6 +11,8 @@
 //! | [`Secured`] | adds TLS to a [network](environment::Network) |
 //! | [`Trust`] | connects a client to a router |
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods))]
+
 #[macro_use]
 #[path = "../../../tools/mutants/src/site.rs"]
 mod mutant;

@@ -24,6 +24,8 @@
 //! | write, not sent yet | is sent | `Unavailable` |
 //! | write, sent or in the client's queue | `ConnectionLoss`, or its answer | `ConnectionLoss` |
 
+#![cfg_attr(not(test), deny(clippy::disallowed_methods))]
+
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,6 +63,7 @@ mod reading;
 mod session;
 pub mod small_file;
 #[cfg(feature = "testing")]
+#[expect(clippy::disallowed_methods, reason = "only tests run it")]
 pub mod testing;
 mod tls;
 mod traffic;
@@ -102,7 +105,7 @@ impl ZooKeeper {
         let watcher = connected.client.state_watcher();
         let round_trip = distance::RoundTrip::default();
         let following = session::follow(watcher, session, Arc::clone(&state), round_trip.clone());
-        tokio::spawn(following);
+        session::spawn(&state, following);
         Ok(Self {
             inner: Arc::new(Inner {
                 client: Mutex::new(Some(connected.client)),
@@ -275,7 +278,7 @@ impl Coordination for ZooKeeper {
             traffic: self.inner.options.traffic.clone(),
             sender,
         };
-        tokio::spawn(pump.run(watcher));
+        session::spawn(&self.inner.state, pump.run(watcher));
         Ok(watch)
     }
 

@@ -15,6 +15,7 @@ use coordination::Server;
 use locks::Mutex;
 use rustls::{ClientConnection, StreamOwned};
 use tracing::{info, warn};
+use watchdog::tasks::restarting_on_thread;
 
 use crate::ConnectOptions;
 use crate::diagnosis::{is_timeout, reach};
@@ -63,7 +64,8 @@ impl ServerMonitor {
             if hosts.contains(',') || options.tls.is_some() {
                 let weak = Arc::downgrade(&server);
                 let thread = thread::Builder::new().name("zookeeper-check".to_owned());
-                thread.spawn(move || follow(&weak))?;
+                thread
+                    .spawn(move || restarting_on_thread("checking ZooKeeper", || follow(&weak)))?;
             }
             servers.push(server);
         }

@@ -5,9 +5,25 @@ use std::sync::Arc;
 use coordination::SessionState;
 use locks::watch;
 use tokio::time::{Instant, timeout_at};
+use watchdog::tasks::{spawn_owned, surviving};
 use zookeeper_client as zk;
 
 use crate::distance::RoundTrip;
+
+/// Starts a task that the session needs. A panic ends the session, and its owner opens a new one.
+pub(super) fn spawn(
+    state: &Arc<watch::Sender<SessionState>>,
+    task: impl Future<Output = ()> + Send + 'static,
+) {
+    let state = Arc::downgrade(state);
+    spawn_owned(async move {
+        if surviving("a ZooKeeper session", task).await.is_none()
+            && let Some(state) = state.upgrade()
+        {
+            state.send_replace(SessionState::Expired);
+        }
+    });
+}
 
 /// Publishes the client's state changes until a final one.
 pub(super) async fn follow(

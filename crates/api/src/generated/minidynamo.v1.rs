@@ -873,6 +873,9 @@ pub struct RouterStatus {
     /// Tells its files of access keys and policies apart from others.
     #[prost(fixed32, optional, tag = "8")]
     pub keys_checksum: ::core::option::Option<u32>,
+    /// The stuck parts and the panicked tasks of its process. Empty if there are none.
+    #[prost(string, tag = "9")]
+    pub trouble: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeStatus {

@@ -26,6 +26,7 @@ use model::RouterId;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::{Duration, sleep};
+use watchdog::tasks::{restarting, spawn_owned};
 
 use super::Error;
 use super::attempts::Attempts;
@@ -68,7 +69,7 @@ impl Election {
         stand(&*store, router).await?;
         let (sender, leadership) = watch::channel(Leadership::Follower);
         let (resign, resigned) = oneshot::channel();
-        let task = tokio::spawn(async move {
+        let task = spawn_owned(async move {
             let campaign = Campaign {
                 store: Arc::clone(&store),
                 router,
@@ -78,9 +79,8 @@ impl Election {
                 biased;
                 // `resign` was called, or the election was dropped.
                 _ = resigned => {}
-                () = campaign.run() => {}
+                () = restarting("the controller's election", || campaign.run()) => {}
             }
-            campaign.leadership.send_replace(Leadership::Follower);
             withdraw(&*store, router).await;
         });
         Ok(Self {
@@ -124,8 +124,18 @@ struct Place {
     predecessor: Option<Candidate>,
 }
 
+/// Ends the leadership when the campaign ends, also by a panic.
+struct Resigns<'a>(&'a watch::Sender<Leadership>);
+
+impl Drop for Resigns<'_> {
+    fn drop(&mut self) {
+        self.0.send_replace(Leadership::Follower);
+    }
+}
+
 impl Campaign {
     async fn run(&self) {
+        let _resigns = Resigns(&self.leadership);
         let mut session = self.store.session();
         loop {
             let state = *session.borrow_and_update();

@@ -199,6 +199,7 @@ async fn damaged_members_live_nodes_and_routers_are_named_and_not_replaced() {
             release: String::new(),
             backup_store: None,
             backup_store_trouble: None,
+            trouble: String::new(),
             offer: coordination::records::RouterOffer::default(),
             distances: coordination::records::RouterDistances::default(),
             security: coordination::records::RouterSecurity::default(),

@@ -277,6 +277,7 @@ async fn nodes_and_routers_are_registered_once() {
             release: String::new(),
             backup_store: None,
             backup_store_trouble: None,
+            trouble: String::new(),
             offer: coordination::records::RouterOffer::default(),
             distances: coordination::records::RouterDistances::default(),
             security: coordination::records::RouterSecurity::default(),

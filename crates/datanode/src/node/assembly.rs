@@ -15,6 +15,7 @@ use storage::log::{Log, LogReader};
 use storage::state::StateStore;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
+use watchdog::tasks::{restarting, spawn_owned, spawn_owned_on};
 
 use super::clock_check::ClockCheck;
 use super::data_dir::DataDir;
@@ -25,6 +26,7 @@ use super::sampler::Sampler;
 use super::server::serve;
 use super::space::{Limits, Watcher};
 use super::splitter::Splitter;
+use super::stepping_aside::SteppingAside;
 use super::{Instance, Opened, StartError, distances, parents};
 use crate::admission::Admission;
 use crate::device::{Storage, mark};
@@ -150,8 +152,8 @@ impl Opened {
             store: common.store,
             peers: common.peers,
             admission,
-            server: tokio::spawn(Vital::new(SERVER, &stopping, &fail).watch(serving)),
-            reconciler: tokio::spawn(Vital::new(RECONCILER, &stopping, &fail).watch(keeping)),
+            server: Vital::new(SERVER, &stopping, &fail).spawn(serving),
+            reconciler: Vital::new(RECONCILER, &stopping, &fail).spawn(keeping),
             offload: environment.offload,
             metrics,
             offer: Some(offer),
@@ -242,6 +244,7 @@ impl Common {
             readers: self.readers.clone(),
             quarantined: self.tasks.quarantined.clone(),
             health: self.health.clone(),
+            room: Arc::default(),
             takes_snapshots: Arc::new(AtomicBool::new(true)),
             disk: watch::Sender::new(None),
         }
@@ -333,10 +336,7 @@ impl Common {
             workers: self.workers.clone(),
             snapshots: service.receiver.clone(),
         };
-        let (content, hosted) = (service.content_checks(), replicas.clone());
-        let checking = async move {
-            Box::pin(content.run(|| async { hosted.lock().await.creation_times() })).await
-        };
+        let content = service.content_checks();
         let sampler = Sampler {
             store: self.store.clone(),
             log: runtime.log_activity.clone(),
@@ -344,23 +344,60 @@ impl Common {
             offload: links.offload,
             disk_use: self.disk_use.clone(),
         };
-        let sweeping = keep_swept(self.searches.clone(), self.store.clone(), links.clone());
-        let distances = distances::run(self.forwarder.pool(), self.workers.clone());
-        let mut until = self.stopping.clone();
-        tokio::spawn(async move {
+        let stepping_aside = SteppingAside {
+            node: self.node,
+            pool: self.forwarder.pool(),
+            workers: self.workers.clone(),
+            failed: self.failed.clone(),
+        };
+        self.start_loop("the check of free space", watcher, Watcher::run);
+        self.start_loop(upkeep::TASK, links.clone(), upkeep::run);
+        self.start_loop("the check of the clock", clock_check, ClockCheck::run);
+        self.start_loop(
+            "removing split shards",
+            (links.clone(), replicas.clone(), found),
+            |(links, replicas, found)| parents::run(links, replicas, found),
+        );
+        self.start_loop("splits", splitter, Splitter::run);
+        self.start_loop(
+            "measuring round trips",
+            (self.forwarder.pool(), self.workers.clone()),
+            |(pool, workers)| distances::run(pool, workers),
+        );
+        self.start_loop(
+            "freeing the memory of searches",
+            (self.searches.clone(), self.store.clone(), links),
+            |(searches, store, links)| keep_swept(searches, store, links),
+        );
+        self.start_loop("measuring the disk", sampler, Sampler::run);
+        self.start_loop("damaged files", holes, HoleWatcher::run);
+        self.start_loop(
+            "the check of items",
+            (content, replicas),
+            |(content, replicas)| async move {
+                let hosted = || async { replicas.lock().await.creation_times() };
+                Box::pin(content.run(hosted)).await
+            },
+        );
+        self.start_loop(
+            "the check before an exit",
+            stepping_aside,
+            SteppingAside::run,
+        );
+    }
+
+    /// Runs a loop until the node stops. After a panic it starts again, with a new clone of `parts`.
+    fn start_loop<P, F>(&self, name: &'static str, parts: P, run: fn(P) -> F)
+    where
+        P: Clone + Send + 'static,
+        F: Future<Output: Send> + Send + 'static,
+    {
+        let mut stopping = self.stopping.clone();
+        spawn_owned(async move {
             tokio::select! {
                 biased;
-                _ = until.wait_for(|stop| *stop) => {}
-                never = watcher.run() => match never {},
-                never = upkeep::run(links.clone()) => match never {},
-                never = clock_check.run() => match never {},
-                never = parents::run(links, replicas, found) => match never {},
-                never = splitter.run() => match never {},
-                never = distances => match never {},
-                never = sweeping => match never {},
-                never = sampler.run() => match never {},
-                never = holes.run() => match never {},
-                never = checking => match never {},
+                _ = stopping.wait_for(|stop| *stop) => {}
+                _ = restarting(name, move || run(parts.clone())) => {}
             }
         });
     }
@@ -432,23 +469,23 @@ async fn keep_swept(
     store: Arc<dyn StateStore>,
     links: Arc<Links>,
 ) -> Infallible {
-    let mut lent = 0;
+    let mut lent = None;
     loop {
         tokio::time::sleep(Searches::SWEEP_INTERVAL).await;
         let (searches, store) = (searches.clone(), store.clone());
         let now = links.clock.now().monotonic_millis;
         let swept = links.offload.run(move || {
-            let trouble = searches.sweep(now);
+            let trouble = pulse::unwatched(|| searches.sweep(now));
             // In whole MiB, because each change locks all of the cache.
             let used = searches.memory.used() >> 20 << 20;
-            if used != lent {
+            if Some(used) != lent {
                 store.lend_cache(used);
             }
             (trouble, used)
         });
         if let Ok((trouble, used)) = swept.await {
             links.readers.set_trouble("vectors", trouble);
-            lent = used;
+            lent = Some(used);
         }
     }
 }
@@ -474,6 +511,6 @@ impl Transport for Network {
     }
 
     fn send_snapshot(&self, snapshot: SendSnapshot) {
-        self.runtime.spawn(self.snapshots.clone().send(snapshot));
+        spawn_owned_on(&self.runtime, self.snapshots.clone().send(snapshot));
     }
 }

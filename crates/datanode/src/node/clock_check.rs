@@ -39,6 +39,7 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 const JUMP_MILLIS: u64 = 1_000;
 
 /// See the [module](self).
+#[derive(Clone)]
 pub(super) struct ClockCheck {
     pub(super) node: NodeId,
     pub(super) clock: Arc<dyn Clock>,
@@ -51,7 +52,7 @@ pub(super) struct ClockCheck {
 impl ClockCheck {
     /// Runs until it is dropped.
     pub(super) async fn run(self) -> Infallible {
-        let mut wrong = false;
+        let mut wrong = self.readers.board().wrong_clock.load(Ordering::Relaxed);
         let mut compared: Option<Now> = None;
         loop {
             tokio::time::sleep(INTERVAL).await;

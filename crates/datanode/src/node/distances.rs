@@ -14,7 +14,8 @@ use crate::worker::Input;
 const INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) async fn run(pool: Arc<ConnectionPool>, workers: Workers) -> Infallible {
-    let (members, mut told) = (pool.members(), BTreeMap::new());
+    let members = pool.members();
+    let mut told = None;
     loop {
         tokio::time::sleep(INTERVAL).await;
         let millis = |&node| {
@@ -22,9 +23,9 @@ pub(super) async fn run(pool: Arc<ConnectionPool>, workers: Workers) -> Infallib
             Some((node, round_trip.as_millis() as u64))
         };
         let distant: BTreeMap<_, _> = members.borrow().iter().filter_map(millis).collect_tree();
-        if distant != told {
+        if told.as_ref() != Some(&distant) {
             workers.send_all(|| Input::Distances(distant.clone()));
-            told = distant;
+            told = Some(distant);
         }
     }
 }

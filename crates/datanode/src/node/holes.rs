@@ -28,6 +28,7 @@ const SUSPECT_FOR: Duration = Duration::from_secs(45);
 const DROP_EVERY: Duration = Duration::from_secs(5);
 
 /// See the [module](self).
+#[derive(Clone)]
 pub(super) struct HoleWatcher {
     pub(super) store: Arc<dyn StateStore>,
     pub(super) replicas: SharedReplicas,
@@ -40,8 +41,8 @@ impl HoleWatcher {
     pub(super) async fn run(self) -> Infallible {
         let damage = &self.readers.board().damage;
         let (mut seen, mut seen_at) = (Soundness::default(), Instant::now());
-        let (mut checks, mut suspects) =
-            (FileChecks::default(), BTreeMap::<ShardId, Instant>::new());
+        let mut checks = damage.report.lock().clone();
+        let mut suspects = BTreeMap::<ShardId, Instant>::new();
         loop {
             let soundness = self.store.soundness();
             if *damage.soundness.borrow() != soundness {

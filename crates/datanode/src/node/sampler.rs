@@ -14,6 +14,7 @@ use storage::state::StateStore;
 use crate::disk_use::{DiskUse, INTERVAL, Limit, LogActivity, Meter, Sample};
 
 /// See the [module](self).
+#[derive(Clone)]
 pub(super) struct Sampler {
     pub(super) store: Arc<dyn StateStore>,
     pub(super) log: Arc<Mutex<LogActivity>>,

@@ -27,7 +27,7 @@ use std::time::Duration;
 use api::internal;
 use api::symptoms::{DISK_FULL, DISK_NEARLY_FULL};
 use environment::Offload;
-use locks::watch;
+use locks::{Mutex, watch};
 use model::{CollectTree as _, ShardId};
 use storage::disk::{Disk, Space};
 use storage::log::LogReader;
@@ -173,6 +173,7 @@ fn use_reserve(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
 }
 
 /// Checks the disk regularly. See the [module](self).
+#[derive(Clone)]
 pub(super) struct Watcher {
     pub(super) storage: Arc<dyn Storage>,
     pub(super) store: Arc<dyn StateStore>,
@@ -184,6 +185,8 @@ pub(super) struct Watcher {
     pub(super) readers: ReplicaReaders,
     pub(super) quarantined: Arc<Quarantine>,
     pub(super) health: watch::Sender<Health>,
+    /// What the workers were last told.
+    pub(super) room: Arc<Mutex<Room>>,
     /// Whether the node accepts snapshots.
     pub(super) takes_snapshots: Arc<AtomicBool>,
     /// For the controller, which chooses the nodes for new replicas.
@@ -192,7 +195,7 @@ pub(super) struct Watcher {
 
 impl Watcher {
     pub(super) async fn run(self) -> Infallible {
-        let (mut room, mut reserved) = (Room::default(), false);
+        let mut reserved = false;
         let mut behind = BTreeMap::new();
         loop {
             let (storage, dir, limits) = (self.storage.clone(), self.dir.clone(), self.limits);
@@ -222,10 +225,11 @@ impl Watcher {
                 let (allowance, is_short) = (limits.stream_allowance(free), free < limits.streams);
                 board.stream_allowance.store(allowance, Ordering::Relaxed);
                 board.space_is_short.store(is_short, Ordering::Relaxed);
+                let room = *self.room.lock();
                 let now = self.limits.room(if is_starved { 0 } else { free }, room);
                 if now != room {
                     self.tell(free, now);
-                    room = now;
+                    *self.room.lock() = now;
                 }
             }
             behind = self.count_behind(&behind);

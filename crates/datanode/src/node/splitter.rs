@@ -20,10 +20,11 @@ use storage::Fault;
 use storage::snapshot::FIRST_GENERATION;
 use storage::state::StateStore;
 use tokio::time::{Instant, timeout};
+use watchdog::tasks::surviving;
 
 use super::leftovers;
 use super::replicas::SharedReplicas;
-use crate::failure::Failed;
+use crate::failure::{Failed, Failure};
 use crate::runtime::Workers;
 use crate::snapshot::Receiver;
 use crate::splits::Copying;
@@ -38,6 +39,7 @@ const RETRY: Duration = Duration::from_secs(1);
 const DROP_BYTES: u64 = 16 << 10;
 
 /// See the [module](self).
+#[derive(Clone)]
 pub(super) struct Splitter {
     pub(super) links: Arc<Links>,
     pub(super) replicas: SharedReplicas,
@@ -121,7 +123,11 @@ impl Splitter {
     async fn split(&mut self, shard: ShardId, cut: Cut) {
         let begun = Instant::now();
         let children = self.replicas.lock().await.claim_children(shard);
-        let is_built = children != [None; 2] && self.build(shard, cut, children).await.is_some();
+        let is_built = children != [None; 2]
+            && surviving("splits", self.build(shard, cut, children))
+                .await
+                .flatten()
+                .is_some();
         self.links.readers.splits().end_copy(shard, cut);
         if !is_built {
             tracing::info!(%shard, "the copy for a split was given up");
@@ -182,12 +188,14 @@ impl Splitter {
             .workers
             .with_machine(shard, StateMachine::finish_copy)
             .await??;
-        let started = self
-            .replicas
-            .lock()
-            .await
-            .start_children(shard, cut, FIRST_GENERATION, built)
-            .await;
+        let mut replicas = self.replicas.lock().await;
+        let starting = replicas.start_children(shard, cut, FIRST_GENERATION, built);
+        let Some(started) = surviving("splits", starting).await else {
+            // A child may run already, so its keys must stay. The node's next start finds out.
+            self.failed
+                .tell(Failure::storage("a split was interrupted by a panic"));
+            return std::future::pending().await;
+        };
         started
             .inspect_err(
                 |error| tracing::warn!(%shard, error, "can't start the children of a split"),

@@ -6,13 +6,14 @@
 //! | that restart, for lack of space or file descriptors | tries again for as long as necessary |
 //! | that restart, with an input/output error | tries again for [`PATIENCE`], then fails permanently |
 //! | that restart, because data is damaged | fails permanently |
-//! | a disk makes no progress | hands over its leaderships, closes its connections and fails permanently, because the threads that wait for the disk can't be stopped |
+//! | a disk makes no progress, or the watchdog ends the process | hands over its leaderships, closes its connections and fails permanently, because the threads that wait for the disk can't be stopped |
 //! | anything else, such as a panic | fails permanently |
 //!
 //! A node that fails permanently reports it ([`DataNodeService::failed`]), and its process ends. A
 //! service manager should restart the process.
 
 use std::net::SocketAddr;
+use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use futures::FutureExt as _;
@@ -22,6 +23,7 @@ use model::NodeId;
 use storage::Fault;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
+use watchdog::tasks::{spawn_loop, spawn_owned};
 
 use super::reconciler::LastKnown;
 use super::{Instance, StartError, catch_up};
@@ -116,7 +118,7 @@ async fn start_supervised(mut options: Options) -> Result<DataNodeService, Start
         failed,
         admission,
         stop,
-        supervisor: tokio::spawn(supervisor.run(first)),
+        supervisor: spawn_owned(supervisor.run_or_fail(first)),
     })
 }
 
@@ -138,7 +140,8 @@ impl DataNodeService {
     pub fn catch_up(&self) -> watch::Receiver<Health> {
         let (report, seen) = watch::channel(Health::waiting("starting"));
         let (health, source) = (self.health(), self.metrics.clone());
-        tokio::spawn(catch_up::follow(health, source, report));
+        let follow = move || catch_up::follow(health.clone(), source.clone(), report.clone());
+        spawn_loop("/health/caught-up", follow);
         seen
     }
 
@@ -163,6 +166,12 @@ impl DataNodeService {
     pub fn metrics(&self) -> impl Fn() -> BoxFuture<'static, Metrics> + Send + Sync + 'static {
         let source = self.metrics.clone();
         move || source.borrow().clone().read().boxed()
+    }
+
+    /// What the checks of the node's files have found.
+    pub fn file_checks(&self) -> api::v1::FileChecks {
+        let source = self.metrics.borrow().clone();
+        source.board.damage.report.lock().clone()
     }
 
     /// The status of the node's replicas, apart from those in quarantine.
@@ -220,6 +229,18 @@ struct Supervisor {
 }
 
 impl Supervisor {
+    /// After a panic, the node's state is unknown.
+    async fn run_or_fail(self, instance: Instance) {
+        let failed = self.failed.clone();
+        if AssertUnwindSafe(self.run(instance))
+            .catch_unwind()
+            .await
+            .is_err()
+        {
+            failed.tell(Failure::broken("the node's supervisor has panicked"));
+        }
+    }
+
     async fn run(mut self, mut instance: Instance) {
         loop {
             let begun = Instant::now();

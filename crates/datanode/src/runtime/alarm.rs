@@ -26,6 +26,10 @@ impl<S: Stage> Stage for Guarded<S> {
         self.stage.name()
     }
 
+    fn work(&self) -> pulse::Work {
+        self.stage.work()
+    }
+
     fn step(&mut self, wait: Wait) -> Step {
         self.stage.step(wait)
     }

@@ -26,6 +26,11 @@ pub(super) trait Work<T>: Send + 'static {
     /// much.
     fn most_items(&self) -> usize;
 
+    /// What the dedicated thread is busy with, for the watchdog.
+    fn kind(&self) -> pulse::Work {
+        pulse::Work::Stage
+    }
+
     /// Handles the items, and everything that is due by now.
     fn turn(&mut self, items: Vec<T>) -> Turned;
 
@@ -226,12 +231,14 @@ impl<T: 'static> Combining<T> {
         at_once: bool,
         failed: Failed,
     ) -> Attendant<T> {
+        let kind = work.kind();
         let mut state = self.state.lock();
         state.place = Place::Free(Box::new(work));
         state.at_once = at_once;
         state.alarm = Some(Alarm::new(name.clone(), failed));
         Attendant {
             name,
+            kind,
             at: self.clone(),
         }
     }
@@ -240,6 +247,8 @@ impl<T: 'static> Combining<T> {
     fn next(&self, wait: Wait) -> Next<T> {
         let mut state = self.state.lock();
         loop {
+            // No step counts while another thread keeps the work, so a stuck turn shows here.
+            pulse::beat();
             match &state.place {
                 Place::Empty | Place::Gone => return Next::Ended,
                 Place::Taken => {
@@ -254,11 +263,12 @@ impl<T: 'static> Combining<T> {
                     if wait == Wait::Never || state.ending || has_work {
                         break;
                     }
-                    match work.due_in() {
-                        Some(Duration::ZERO) => break,
-                        Some(left) => drop(self.changed.wait_for(&mut state, left)),
-                        None => self.changed.wait(&mut state),
+                    let left = work.due_in().unwrap_or(Duration::MAX);
+                    if left.is_zero() {
+                        break;
                     }
+                    self.changed
+                        .wait_for(&mut state, left.min(pulse::IDLE_BEAT));
                     // The thread that woke this one often submits more items next, but this thread
                     // may have taken its core. So yield first. On a free core, this returns at
                     // once. On a busy one, each turn gets more items, and there are fewer turns.
@@ -339,12 +349,17 @@ impl<T: 'static> Drop for Taken<'_, T> {
 /// The stage that the dedicated thread runs.
 pub(super) struct Attendant<T: 'static> {
     name: String,
+    kind: pulse::Work,
     at: Arc<Combining<T>>,
 }
 
 impl<T: Send + 'static> Stage for Attendant<T> {
     fn name(&self) -> &str {
         &self.name
+    }
+
+    fn work(&self) -> pulse::Work {
+        self.kind
     }
 
     fn step(&mut self, wait: Wait) -> Step {

@@ -1,6 +1,6 @@
 //! Receives from the queues of the stages.
 
-use std::sync::mpsc::{Receiver, RecvError, TryRecvError};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError};
 
 use environment::Wait;
 
@@ -13,10 +13,15 @@ pub(super) enum Next<T> {
     Closed,
 }
 
-/// Receives one item, and waits for it if `wait` says so.
+/// Receives one item, and waits a while for it if `wait` says so.
 pub(super) fn next<T>(queue: &Receiver<T>, wait: Wait) -> Next<T> {
     let next = match wait {
-        Wait::ForWork => queue.recv().map_err(|RecvError| TryRecvError::Disconnected),
+        Wait::ForWork => queue
+            .recv_timeout(pulse::IDLE_BEAT)
+            .map_err(|error| match error {
+                RecvTimeoutError::Timeout => TryRecvError::Empty,
+                RecvTimeoutError::Disconnected => TryRecvError::Disconnected,
+            }),
         Wait::Never => queue.try_recv(),
     };
     match next {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use environment::Clock;
 use model::{NodeId, ShardId};
+use pulse::Pulse;
 use raft::{Fetch, Index};
 
 use super::combining::{Turned, Work};
@@ -46,6 +47,12 @@ pub(super) struct WorkerStage {
     pub(super) syncs: Sender<Vec<(ShardId, Index)>>,
     pub(super) transport: Arc<dyn Transport>,
     pub(super) failed: Failed,
+    /// See [`Tuning::fails_when_hung`](crate::Tuning::fails_when_hung).
+    pub(super) fails_when_hung: bool,
+    /// Shows the watchdog that the disk hangs.
+    pub(super) hung_disk: Option<Arc<Pulse>>,
+    /// What the worker was last told by [`Input::Stuck`].
+    pub(super) is_stuck: bool,
 }
 
 impl Work<Input> for WorkerStage {
@@ -53,9 +60,14 @@ impl Work<Input> for WorkerStage {
         4096
     }
 
+    fn kind(&self) -> pulse::Work {
+        pulse::Work::Worker
+    }
+
     fn turn(&mut self, mut inputs: Vec<Input>) -> Turned {
         let now = self.clock.now();
         if now.monotonic_millis >= self.next_tick_millis {
+            self.follow_watchdog(&mut inputs);
             inputs.push(Input::Tick);
             self.pressure.ticked();
             // Ticks that were missed, for example because the process was paused, are not made up
@@ -98,9 +110,26 @@ impl Work<Input> for WorkerStage {
 }
 
 impl WorkerStage {
+    /// Tells the worker whether the process is stuck, and the watchdog whether the disk hangs.
+    fn follow_watchdog(&mut self, inputs: &mut Vec<Input>) {
+        if watchdog::is_stuck() != self.is_stuck {
+            self.is_stuck = !self.is_stuck;
+            inputs.push(Input::Stuck(self.is_stuck));
+        }
+        if !self.worker.has_hung_writes() {
+            self.hung_disk = None;
+        } else if self.hung_disk.is_none() {
+            self.hung_disk = Some(Pulse::standing(pulse::Work::HungDisk));
+        }
+    }
+
     fn carry_out(&self, outputs: Outputs) -> Turned {
         if let Some(reason) = outputs.hung {
-            self.failed.tell(Failure::hung(reason));
+            if self.fails_when_hung {
+                self.failed.tell(Failure::hung(reason));
+            } else {
+                tracing::error!("{reason}");
+            }
         }
         if let Some(write) = outputs.log {
             self.write(write);

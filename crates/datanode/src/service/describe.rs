@@ -98,7 +98,7 @@ impl Service {
             round_trips: self.round_trips(request),
             unreachable: self.unreachable(request),
             relayed_by: 0,
-            stuck: Vec::new(),
+            stuck: watchdog::report().stuck,
             release: api::RELEASE.to_owned(),
             zookeeper_distance_millis: self.zookeeper_distance_millis().unwrap_or_default(),
             undecided,
@@ -128,7 +128,7 @@ impl Service {
             bytes: replicas.iter().map(|replica| replica.bytes).sum(),
             quarantined,
             quarantined_replicas,
-            trouble: self.readers.trouble(),
+            trouble: self.trouble(),
             eventual_reads: self.readers.eventual_reads(),
             lease_reads: replicas.iter().map(|replica| replica.lease_reads).sum(),
             replicas: statuses
@@ -137,6 +137,14 @@ impl Service {
                 .map(|status| self.encode(status, copy))
                 .collect(),
         }
+    }
+
+    /// The problems of the process and of the node.
+    fn trouble(&self) -> String {
+        let mut troubles = watchdog::troubles();
+        troubles.push(self.readers.trouble());
+        troubles.retain(|it| !it.is_empty());
+        troubles.join("; ")
     }
 
     fn round_trips(&self, request: DescribeRequest) -> Vec<RoundTrip> {

@@ -11,6 +11,7 @@ use environment::Offload;
 use locks::Mutex;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
+use watchdog::tasks::spawn_owned_on;
 
 /// Enough to keep a fast disk busy.
 const MOST_THREADS: usize = 32;
@@ -78,7 +79,7 @@ impl Lanes {
 
     /// For short work that never waits for the disk.
     pub(super) fn run_as_task(&self, work: impl FnOnce() + Send + 'static) {
-        self.runtime.spawn(async move { work() });
+        spawn_owned_on(&self.runtime, async move { work() });
     }
 
     /// Runs one read after the other while they are short. The rest then get their own threads.
@@ -117,6 +118,7 @@ impl Lanes {
 
 /// Work that panics answers when it is dropped. It must cost neither other work nor the thread's place.
 fn guarded(work: Work) {
+    pulse::beat();
     let _ = std::panic::catch_unwind(std::panic::AssertUnwindSafe(work));
 }
 

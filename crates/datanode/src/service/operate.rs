@@ -35,6 +35,7 @@ use raft::Index;
 use rpc::local::{Answers, Operations};
 use tokio::sync::{Notify, mpsc};
 use tonic::{Status, Streaming};
+use watchdog::tasks::spawn_owned;
 
 use self::reads::{DiskRead, Pages};
 use super::Service;
@@ -66,7 +67,7 @@ impl Service {
         let backlog = Arc::new(Backlog::default());
         let intake = self.intake(backlog.queue(sender), backlog.clone());
         let stopped = self.stopped();
-        tokio::spawn(async move {
+        spawn_owned(async move {
             tokio::select! {
                 biased;
                 () = stopped => {}

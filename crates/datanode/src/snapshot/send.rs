@@ -15,6 +15,7 @@ use storage::state::StateStore;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
+use watchdog::tasks::surviving;
 
 use super::pace::Pace;
 use crate::metrics::SnapshotCounters;
@@ -93,7 +94,8 @@ impl Sender {
             shard, to, node, ..
         } = snapshot;
         self.workers.send(shard, Input::SnapshotBegun { shard, to });
-        let installed = match self.transfer(&snapshot).await {
+        let sent = surviving("sending a snapshot", self.transfer(&snapshot)).await;
+        let installed = match sent.unwrap_or(Ok(None)) {
             Ok(installed) => installed,
             Err(error) => {
                 self.counters.failed.fetch_add(1, Ordering::Relaxed);

@@ -10,7 +10,7 @@
 //! | the disk has no space for entries | its followers accept no entries |
 //! | more than [`Tuning::max_backlog_bytes`] of entries wait to be applied or to become durable in the log | the node is *full* until half of them are done: its followers accept no entries, its leaders refuse writes with `OVERLOADED` |
 //! | work is waiting, but there was no progress for two election timeouts | the node is also full, and its leaders hand over to followers that are further ahead |
-//! | no progress for [`HUNG_MILLIS`] | the node fails, and reports it once ([`Outputs::hung`](super::Outputs)) |
+//! | no progress for [`HUNG_MILLIS`] | the node reports it once ([`Outputs::hung`](super::Outputs)), and fails if the watchdog allows that |
 //!
 //! Time is counted in ticks. A paused process does not make up for missed ticks, so a pause is not
 //! mistaken for a hanging disk.
@@ -21,16 +21,19 @@ use super::input::Room;
 use super::output::Outputs;
 use crate::tuning::Tuning;
 
-/// If the disks make no progress for this many milliseconds, the node fails.
+/// If the disks make no progress for this many milliseconds, they hang.
 pub(super) const HUNG_MILLIS: u64 = 30_000;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(super) struct Disks {
     /// What the disk has space for.
     pub(super) room: Room,
     /// The node's wall clock is wrong. Like a lack of space, that makes it unfit to lead.
     pub(super) wrong_clock: bool,
+    /// So does a part of the process that the watchdog has found stuck.
+    pub(super) is_stuck: bool,
     /// Bytes of entries that wait, over all groups.
     backlog: usize,
     /// The backlog has exceeded its limit and is not yet back at half of it.
@@ -53,6 +56,10 @@ struct Wait {
 impl Wait {
     fn moved(&mut self) {
         self.ticks = 0;
+    }
+
+    fn hangs(&self, tuning: &Tuning) -> bool {
+        u64::from(self.ticks) > HUNG_MILLIS / tuning.tick_millis.max(1)
     }
 
     fn tick(&mut self, waits: bool) {
@@ -100,12 +107,18 @@ impl Disks {
         self.log.ticks.max(self.applier.ticks) > 2 * tuning.election_ticks
     }
 
+    /// Whether that has lasted for [`HUNG_MILLIS`].
+    pub(super) fn has_hung_writes(&self, tuning: &Tuning) -> bool {
+        self.log.hangs(tuning) || self.applier.hangs(tuning)
+    }
+
     /// What the replicas of this node can currently do.
     pub(super) fn fitness(&self, tuning: &Tuning) -> Fitness {
         let full = self.over || self.is_stalled(tuning);
         if full && !mutant!(FullFollowerAccepts) || !self.room.entries {
             Fitness::Full
-        } else if !self.room.growth || self.wrong_clock {
+        } else if !self.room.growth || self.wrong_clock || self.is_stuck && !mutant!(StuckNodeLeads)
+        {
             Fitness::Following
         } else {
             Fitness::Leading
@@ -144,10 +157,7 @@ impl Disks {
             ("the applier of the state store", &self.applier),
             ("the sync of the state store", &self.store),
         ];
-        let limit = HUNG_MILLIS / tuning.tick_millis.max(1);
-        let hung = waits
-            .into_iter()
-            .find(|(_, wait)| u64::from(wait.ticks) > limit);
+        let hung = waits.into_iter().find(|(_, wait)| wait.hangs(tuning));
         hung.map(|(stage, _)| {
             let seconds = HUNG_MILLIS / 1000;
             format!("{stage} has made no progress for {seconds} s: the disk hangs")

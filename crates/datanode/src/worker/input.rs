@@ -158,6 +158,8 @@ pub enum Input {
     Room(Room),
     /// Whether other nodes contradict this node's wall clock. While they do, it avoids leading.
     WrongClock(bool),
+    /// Whether a part of the process is stuck. The node then avoids leading.
+    Stuck(bool),
     /// All replicas of the node that may be unable to read a part of their state. They avoid leading.
     Unsound(BTreeSet<ShardId>),
     /// A check of its content has taken a replica out of service, or back into it.

@@ -1,5 +1,5 @@
 //! Hands leaderships over to other nodes: to [preferred leaders](super::preferred_leader), if this
-//! node's disks can't keep up or its clock is wrong, and when it shuts down.
+//! node's disks can't keep up, its clock is wrong or its process is stuck, and when it shuts down.
 
 use api::{Error, Reason};
 use model::NodeId;
@@ -31,6 +31,11 @@ impl Worker {
             self.unfit_ticks = 0;
         }
         self.disks.report(&self.tuning, &mut turn.outputs);
+    }
+
+    /// Whether the log or the applier hangs, so that the node accepts no entries.
+    pub(crate) fn has_hung_writes(&self) -> bool {
+        self.disks.has_hung_writes(&self.tuning)
     }
 
     pub(super) fn hand_over(&mut self, turn: &mut Turn) {

@@ -13,6 +13,7 @@ mod preferred_leader;
 mod quiesced;
 mod shortcuts;
 mod space;
+mod stuck;
 mod wrong_clock;
 
 use std::sync::Arc;

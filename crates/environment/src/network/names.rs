@@ -61,7 +61,19 @@ pub async fn resolve(address: &str) -> io::Result<Resolved> {
             is_stale: false,
         });
     }
-    resolve_by(address, |it| Ok(it.to_socket_addrs()?.collect())).await
+    resolve_by(address, ask_system).await
+}
+
+/// Like [`look_up`] in a new process: it waits for the name server, and uses no earlier answer.
+pub async fn look_up_anew(address: &str) -> io::Result<Vec<SocketAddr>> {
+    match address.parse() {
+        Ok(address) => Ok(vec![address]),
+        Err(_) => ask(address, ask_system)?.answer().await,
+    }
+}
+
+fn ask_system(address: &str) -> Found {
+    Ok(address.to_socket_addrs()?.collect())
 }
 
 async fn resolve_by(
@@ -103,6 +115,7 @@ fn ask(address: &str, resolver: impl FnOnce(&str) -> Found + Send + 'static) -> 
     let name = address.to_owned();
     let thread = std::thread::Builder::new().name("look-up".to_owned());
     thread.spawn(move || {
+        let _busy = pulse::busy(pulse::Work::NameLookUp);
         let found = resolver(&name);
         NAMES.lock().finish(name, &found);
         sender.send_replace(Some(found));

@@ -64,6 +64,7 @@ function findings(status, controls) {
     add("warning", what, `Start ${some(down)} again, or run minidynamo forget-node for a node that is gone for good.`);
   }
   for (const node of status.nodes) if (node.trouble) add("warning", `Data node ${node.address} is in trouble:`, node.trouble);
+  for (const it of status.routers) if (it.trouble) add("warning", `Router ${it.address} is in trouble:`, it.trouble);
   for (const it of status.backups ?? []) if (it.trouble) add("warning", `Backups of ${it.table} are held up:`, it.trouble);
   if (status.under_replicated_shards > 0) {
     const advice = "The cluster replaces lost replicas if another node has room.";

@@ -78,6 +78,7 @@ settings! {
         backlog_memory,
         check_files_every,
         session_timeout,
+        exit_when_stuck,
     }
 }
 
@@ -100,6 +101,7 @@ impl Settings {
             backlog_memory: Some(Size(Tuning::default().max_backlog_bytes as u64)),
             check_files_every: Some(CHECK_FILES_EVERY),
             session_timeout: Some(super::defaults::SESSION_TIMEOUT),
+            exit_when_stuck: Some(super::stuck::ExitWhenStuck::default()),
         }
     }
 

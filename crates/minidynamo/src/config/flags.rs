@@ -20,6 +20,12 @@ macro_rules! settings {
         #[serde(with = "crate::duration::text")]
         session_timeout: std::time::Duration
     }};
+    (@shared exit_when_stuck $state:tt) => { settings! { @add $state
+        /// Exit if a part of the process makes no progress for this long, and a restart is safe. At
+        /// least 10s, or `never` [default: 30s]
+        #[arg(value_name = "DURATION", env = "MINIDYNAMO_EXIT_WHEN_STUCK")]
+        exit_when_stuck: super::stuck::ExitWhenStuck
+    }};
     (@shared listen $state:tt) => { settings! { @add $state
         /// Address for gRPC. Port 0 selects a free port
         #[arg(value_name = "ADDR", env = "MINIDYNAMO_LISTEN")]

@@ -49,6 +49,7 @@ settings! {
         /// and the console [default: 127.0.0.1:7480]
         admin_listen,
         session_timeout,
+        exit_when_stuck,
         request_memory,
         replace_after,
         split_size,
@@ -65,6 +66,7 @@ impl Settings {
             advertise: None,
             admin_listen: Some(super::defaults::ROUTER_ADMIN_LISTEN),
             session_timeout: Some(super::defaults::SESSION_TIMEOUT),
+            exit_when_stuck: Some(super::stuck::ExitWhenStuck::default()),
             request_memory: Some(Size(DEFAULT_REQUEST_MEMORY as u64)),
             replace_after: Some(Timing::default().replace_after),
             split_size: Some(Size(DEFAULT_SPLIT_BYTES)),

@@ -79,6 +79,7 @@ settings! {
         split_size,
         slow_requests,
         session_timeout,
+        exit_when_stuck,
     }
 }
 
@@ -98,6 +99,7 @@ impl Settings {
             split_size: router.split_size,
             slow_requests: router.slow_requests,
             session_timeout: router.session_timeout,
+            exit_when_stuck: router.exit_when_stuck,
             ..Self::default()
         }
     }
@@ -154,6 +156,7 @@ impl Settings {
             backlog_memory: self.backlog_memory,
             check_files_every: self.check_files_every,
             session_timeout: self.session_timeout,
+            exit_when_stuck: self.exit_when_stuck,
         };
         let router = router::Settings {
             zookeeper: self.zookeeper,
@@ -161,6 +164,7 @@ impl Settings {
             advertise: advertised(grpc)?,
             admin_listen: self.admin_listen,
             session_timeout: self.session_timeout,
+            exit_when_stuck: self.exit_when_stuck,
             request_memory: self.request_memory,
             replace_after: self.replace_after,
             split_size: self.split_size,

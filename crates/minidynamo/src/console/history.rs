@@ -12,6 +12,7 @@ use locks::Mutex;
 use router::RequestMetrics;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
+use watchdog::tasks::spawn_loop;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 const MOST_POINTS: usize = 3600 / INTERVAL.as_secs() as usize;
@@ -123,9 +124,14 @@ pub(super) struct History(Mutex<VecDeque<Point>>);
 
 impl History {
     /// Records until the history is dropped.
-    pub(super) fn start(read: impl Fn() -> Vec<RequestMetrics> + Send + 'static) -> Arc<Self> {
+    pub(super) fn start(
+        read: impl Fn() -> Vec<RequestMetrics> + Clone + Send + 'static,
+    ) -> Arc<Self> {
         let history = Arc::new(Self::default());
-        tokio::spawn(Self::record(Arc::downgrade(&history), read));
+        let weak = Arc::downgrade(&history);
+        spawn_loop("the console's charts", move || {
+            Self::record(weak.clone(), read.clone())
+        });
         history
     }
 

@@ -258,6 +258,8 @@ pub fn status(status: &v1::StatusResponse) -> String {
         dynamodb_address: &'a str,
         #[serde(skip_serializing_if = "str::is_empty")]
         backup_store_trouble: &'a str,
+        #[serde(skip_serializing_if = "str::is_empty")]
+        trouble: &'a str,
         #[serde(skip_serializing_if = "Option::is_none")]
         zookeeper_distance_millis: Option<std::num::NonZeroU64>,
         #[serde(skip_serializing_if = "str::is_empty")]
@@ -310,6 +312,7 @@ pub fn status(status: &v1::StatusResponse) -> String {
                 release: &router.release,
                 dynamodb_address: &router.dynamodb_address,
                 backup_store_trouble: &router.backup_store_trouble,
+                trouble: &router.trouble,
                 zookeeper_distance_millis: router.zookeeper_distance_millis.try_into().ok(),
             })
             .collect(),

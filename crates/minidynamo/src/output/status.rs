@@ -8,7 +8,7 @@ mod zones;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use api::v1::{NodeStatus, StatusResponse, TransactionCounters};
+use api::v1::{NodeStatus, RouterStatus, StatusResponse, TransactionCounters};
 
 use super::table::{self, Column, cell};
 use super::units;
@@ -56,8 +56,11 @@ pub(crate) fn cluster_with(status: &StatusResponse, internal: u32, wide: bool) -
         parts.push(access_keys(status));
     }
     let notices = status.notices.iter().map(|notice| format!("{notice}\n"));
+    let remarks =
+        troubled_routers(status).map(|it| format!("router {}: {}\n", it.address, it.trouble));
     let reasons = problems(status)
         + &super::nodes::remarks(&status.nodes)
+        + &remarks.collect::<String>()
         + &file_checks::findings(&status.nodes)
         + &backups::troubles(&status.backups)
         + &super::triggers::errors(&status.triggers)
@@ -66,6 +69,10 @@ pub(crate) fn cluster_with(status: &StatusResponse, internal: u32, wide: bool) -
         parts.push(reasons);
     }
     parts.join("\n")
+}
+
+fn troubled_routers(status: &StatusResponse) -> impl Iterator<Item = &RouterStatus> {
+    status.routers.iter().filter(|it| !it.trouble.is_empty())
 }
 
 /// The numbers of shards, data nodes and replicas with problems.
@@ -89,6 +96,7 @@ fn troubles(status: &StatusResponse) -> String {
         .iter()
         .filter(|it| !it.backup_store_trouble.is_empty())
         .count() as u32;
+    let unwell_routers = troubled_routers(status).count() as u32;
     let failing = status.triggers.iter().filter(|it| it.failing).count() as u32;
     let checks = status.nodes.iter().flat_map(|node| &node.file_checks);
     let damaged: u32 = checks.map(|it| it.damaged_shards().len() as u32).sum();
@@ -108,6 +116,10 @@ fn troubles(status: &StatusResponse) -> String {
         (
             unwell as u32,
             format!("{unwell} of {nodes} data nodes IN TROUBLE"),
+        ),
+        (
+            unwell_routers,
+            count(unwell_routers, "router") + " IN TROUBLE",
         ),
         (
             status.behind_replicas,

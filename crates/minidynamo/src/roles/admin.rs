@@ -23,6 +23,7 @@ use router::InProcess;
 use tls::Admits;
 use tonic::transport::server::Connected as _;
 use tower::ServiceExt as _;
+use watchdog::tasks::{spawn_owned, surviving};
 
 use super::health::{Health, Probes};
 use super::metrics::Metrics;
@@ -95,15 +96,22 @@ pub(super) async fn start(
     let network = reports.security.network(Admits::Clients);
     let mut incoming = network.listen(listen).await.map_err(failed)?;
     let address = incoming.local_addr().map_err(failed)?;
-    tokio::spawn(async move {
-        while let Some(socket) = incoming.next().await {
-            // The listener logs its errors itself.
-            if let Ok(socket) = socket {
-                tokio::spawn(serve(socket, Arc::clone(&reports)));
-            }
-        }
+    spawn_owned(async move {
+        while surviving("the admin port", accept(&mut incoming, &reports))
+            .await
+            .is_none()
+        {}
     });
     Ok(address)
+}
+
+async fn accept(incoming: &mut environment::Incoming, reports: &Arc<Reports>) {
+    while let Some(socket) = incoming.next().await {
+        // The listener logs its errors itself.
+        if let Ok(socket) = socket {
+            spawn_owned(serve(socket, Arc::clone(reports)));
+        }
+    }
 }
 
 async fn serve(socket: Socket, reports: Arc<Reports>) {

@@ -52,6 +52,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let security = Security::of_datanode(security.certs.as_deref(), insecure_listen == Some(true))?;
     let security = Arc::new(security);
     let sessions = Sessions::new(&hosts, settings.session_timeout, &zookeeper, &security)?;
+    let exit_when_stuck = settings.exit_when_stuck.unwrap_or_default();
     let admin_listen = settings.admin_listen.unwrap_or(DATANODE_ADMIN_LISTEN);
     let mut options = options(settings, data_dir, &raft, &sessions, &security)?;
     options.moved = args.once.moved_data_dir;
@@ -59,7 +60,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     if args.common.check_config {
         return process::end_check(&log);
     }
-    process::run(&log, admin_listen, &security, async {
+    process::run(&log, admin_listen, exit_when_stuck, &security, async {
         let advertised = options.advertise.clone();
         let service = start(options, "--listen").await?;
         let advertised = advertised.unwrap_or_else(|| service.address().to_string());
@@ -91,6 +92,7 @@ pub(super) fn options(
     options.zone = settings.zone;
     options.min_free_bytes = settings.min_free_space.map(|Size(bytes)| bytes);
     options.tuning = tuning;
+    options.tuning.fails_when_hung = false;
     let storage = Machine::this().storage(settings.cache_memory);
     let interval = settings.check_files_every.unwrap_or(CHECK_FILES_EVERY);
     options.storage = Arc::new(storage.checking_every(interval));

@@ -42,6 +42,7 @@ use crate::config::dev::{Args, Settings};
 use crate::config::dynamodb::Listen;
 use crate::config::file::File;
 use crate::config::machine::Machine;
+use crate::config::stuck::ExitWhenStuck;
 use crate::config::{self, backup, dynamodb, log, timing, zookeeper};
 use crate::failure::Failure;
 
@@ -142,7 +143,13 @@ pub(super) fn serve(
         log.level = Some(WARNINGS.to_owned());
     }
     let security = Arc::clone(&plan.security);
-    process::run(&log, admin_listen, &security, Dev::start(plan))
+    process::run(
+        &log,
+        admin_listen,
+        ExitWhenStuck::NEVER,
+        &security,
+        Dev::start(plan),
+    )
 }
 
 /// If another `dev` is running or a port is in use, returns an error that says what to do.
@@ -399,6 +406,8 @@ impl Dev {
             options.local_nodes = local_nodes.clone();
             options.level = plan.level;
             options.tuning = plan.tuning.clone();
+            // Data in memory would not survive the exit.
+            options.tuning.fails_when_hung = path.is_some();
             options.tuning.hooks = controls.as_ref().map(|it| it.node_hooks());
             options.log.segment_bytes = plan.segment_bytes;
             options.min_free_bytes = plan.min_free_bytes;

@@ -1,8 +1,8 @@
 //! The health of a process, combined from its parts.
 
-use std::sync::{Mutex, OnceLock};
+use std::sync::OnceLock;
 
-use locks::watch;
+use locks::{Mutex, watch};
 use serde::Serialize;
 
 /// The answer of `/health/ready`, `/health/serving` and `/health/caught-up`.
@@ -29,12 +29,12 @@ pub(super) struct Probes {
 
 impl Probes {
     pub(super) fn set(&self, parts: Vec<(String, Probe)>) {
-        *self.lock() = Some(parts);
+        *self.parts.lock() = Some(parts);
     }
 
     /// Combines the health of all parts.
     pub(super) fn health(&self) -> Health {
-        let parts = self.lock();
+        let parts = self.parts.lock();
         let Some(parts) = parts.as_ref() else {
             return Health {
                 ready: false,
@@ -42,7 +42,7 @@ impl Probes {
             };
         };
         let mut ready = true;
-        let mut reasons = Vec::new();
+        let mut reasons = watchdog::troubles();
         for (name, probe) in parts {
             let part = probe();
             ready &= part.ready;
@@ -68,17 +68,13 @@ impl Probes {
         }
     }
 
-    /// Like [`Self::health`], but not ready while the router is cut off.
+    /// Like [`Self::health`], but not ready while the router is cut off, or the watchdog ends the
+    /// process.
     pub(super) fn serving(&self) -> Health {
         let mut health = self.health();
         health.ready &= !self.is_cut_off.get().is_some_and(|ask| ask());
+        health.ready &= !watchdog::is_exiting();
         health
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, Option<Vec<(String, Probe)>>> {
-        self.parts
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 }
 

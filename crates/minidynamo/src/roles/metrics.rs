@@ -64,7 +64,7 @@ impl Metrics {
     }
 
     /// Returns a function that reads the requests of all routers that are set.
-    pub(super) fn requests(&self) -> impl Fn() -> Vec<RequestMetrics> + Send + use<> {
+    pub(super) fn requests(&self) -> impl Fn() -> Vec<RequestMetrics> + Clone + Send + use<> {
         let parts = self.0.get().into_iter().flat_map(|it| &it.parts);
         let routers = parts.filter_map(|(_, source)| match source {
             Source::Router(_, requests) => Some(Arc::clone(requests)),
@@ -93,6 +93,18 @@ impl Metrics {
             "minidynamo_problem",
             "1 if /health/ready names a problem, even if the process can be used.",
             u8::from(!health.reason.is_empty()),
+        );
+        text.gauge(
+            "minidynamo_stuck_parts",
+            "Parts of the process that make no progress. The log and `status` have their names.",
+            watchdog::report().stuck.len(),
+        );
+        text.add(
+            "minidynamo_task_panics_total",
+            "counter",
+            "Panics of background tasks. Each task starts again, and `status` names it.",
+            &[],
+            watchdog::tasks::panic_count(),
         );
         text.gauge(
             "minidynamo_security_warnings",

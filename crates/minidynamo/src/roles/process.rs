@@ -5,7 +5,7 @@
 //! | the admin HTTP server listens: alive, not ready | its port is in use |
 //! | the role starts | an error or a signal |
 //! | the role is ready: the line on standard output | an error or a signal |
-//! | the role serves | a fatal error (exit code 1) or a signal |
+//! | the role serves | a fatal error or the watchdog (exit code 1), or a signal |
 //! | the role finishes the requests in flight | a second signal |
 
 use std::future::Future;
@@ -26,7 +26,9 @@ use super::notify;
 use super::ports;
 use super::security::Security;
 use super::signals::Signals;
+use super::stuck;
 use crate::config::log;
+use crate::config::stuck::ExitWhenStuck;
 use crate::failure::Failure;
 
 pub(super) trait Role {
@@ -87,6 +89,7 @@ pub(super) fn end_check(log: &log::Settings) -> Result<(), Failure> {
 pub(super) fn run<R: Role>(
     log: &log::Settings,
     admin_listen: SocketAddr,
+    exit_when_stuck: ExitWhenStuck,
     security: &Arc<Security>,
     start: impl Future<Output = Result<R, Failure>>,
 ) -> Result<(), Failure> {
@@ -109,6 +112,7 @@ pub(super) fn run<R: Role>(
         .enable_all()
         .build()
         .map_err(|error| Failure::new(format!("can't start: {error}")))?;
+    stuck::start_watchdog(runtime.handle(), exit_when_stuck)?;
     let result = runtime.block_on(live(admin_listen, security, start));
     runtime.shutdown_timeout(LAST_WAIT);
     security.close(LAST_WAIT);
@@ -125,7 +129,7 @@ async fn live<R: Role>(
     start: impl Future<Output = Result<R, Failure>>,
 ) -> Result<(), Failure> {
     let mut signals = Signals::install(Arc::clone(security))?;
-    tokio::spawn(Arc::clone(security).follow());
+    Arc::clone(security).start_following();
     let reports = Arc::new(Reports {
         security: Arc::clone(security),
         ..Reports::default()
@@ -156,6 +160,8 @@ async fn live<R: Role>(
     let served = tokio::select! {
         biased;
         served = serve(&role, &console, &mut signals) => served,
+        reason = watchdog::exit_begun() => Err(Failure::new(reason)),
+        never = stuck::answer_watchdog(security, role.metrics().sessions, role.node()) => match never {},
         never = notify::when_caught_up(&reports.probes, role.node(), role.metrics().sessions) => match never {},
     };
     signals.exit_at_next();

@@ -41,13 +41,14 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let hosts = config::required(settings.zookeeper.clone(), "router", "zookeeper")?;
     let security = Arc::new(Security::new(&security, &dynamodb)?);
     let sessions = Sessions::new(&hosts, settings.session_timeout, &zookeeper, &security)?;
+    let exit_when_stuck = settings.exit_when_stuck.unwrap_or_default();
     let admin_listen = settings.admin_listen.unwrap_or(ROUTER_ADMIN_LISTEN);
     let mut options = options(settings, &dynamodb, &backup, &sessions, &security)?;
     options.functions = triggers.open(file.functions)?;
     if args.common.check_config {
         return process::end_check(&log);
     }
-    process::run(&log, admin_listen, &security, async {
+    process::run(&log, admin_listen, exit_when_stuck, &security, async {
         let advertised = options.advertise.clone();
         let service = start(options, "--listen").await?;
         // Other machines may need only DynamoDB's protocol.

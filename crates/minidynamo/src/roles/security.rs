@@ -6,16 +6,20 @@
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ::dynamodb::access::KeyFiles;
 use environment::{Incoming, Network, Protection, Socket, Tcp};
 use futures::future::BoxFuture;
+use locks::Mutex;
+use pulse::Work;
 use router::{Access, AuditLog, Demands, Keyring};
 use tls::{Admits, Certificates, Files, Secured};
 use tokio::sync::Notify;
+use tokio::time::timeout;
 use tracing::{info, warn};
+use watchdog::tasks::{restarting_on_thread, spawn_loop};
 
 use crate::config::{dynamodb, security};
 use crate::failure::Failure;
@@ -26,6 +30,7 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 /// Files count only if they stay the same for this long. A part of a list of keys can be valid.
 const SETTLE_TIME: Duration = Duration::from_millis(200);
 const MAX_KEY_WARNINGS: usize = 10;
+const TASK: &str = "reading keys and certificates";
 
 const INSECURE: &str = "--insecure-listen lets in clients without TLS or a key: restart without it \
                         when there are none";
@@ -106,7 +111,8 @@ impl Security {
 
     /// Whether a file of keys, roles or policies can't be loaded.
     pub(super) fn has_stale_keys(&self) -> bool {
-        (self.keys.as_ref()).is_some_and(|it| !it.1.mistakes().is_empty())
+        (self.keys.as_ref())
+            .is_some_and(|it| !it.1.mistakes().is_empty() || self.hung_files().is_some())
     }
 
     /// The URL of a port for clients.
@@ -167,14 +173,14 @@ impl Security {
 
     /// Adds a warning about the settings.
     pub(super) fn warn_of(&self, warning: &str) {
-        *lock(&self.lasting) = vec![warning.to_owned()];
+        *self.lasting.lock() = vec![warning.to_owned()];
     }
 
     /// What an operator must mend.
     pub(super) fn warnings(&self) -> Vec<String> {
-        let mut warnings = lock(&self.lasting).clone();
+        let mut warnings = self.lasting.lock().clone();
         warnings.extend(self.allows_plaintext.then(|| INSECURE.to_owned()));
-        warnings.extend(lock(&self.of_files).iter().cloned());
+        warnings.extend(self.of_files.lock().iter().cloned());
         warnings.extend(
             self.certificates()
                 .into_iter()
@@ -186,8 +192,24 @@ impl Security {
             warnings.extend(keyring.mistakes().iter().take(MAX_KEY_WARNINGS).map(stale));
             warnings.extend(first_few(keyring.warnings()));
         }
+        warnings.extend(self.hung_files());
         warnings.extend(self.audit_log.as_ref().and_then(|log| log.trouble()));
         warnings
+    }
+
+    /// The warning if their reading does not end.
+    fn hung_files(&self) -> Option<String> {
+        if !watchdog::report().hung.contains(&Work::KeyFiles) {
+            return None;
+        }
+        let (words, path) = match &self.keys {
+            Some((path, _)) => (api::STALE_KEYS, path.as_path()),
+            None => ("still uses the old certificates", self.certificates()?.0),
+        };
+        Some(format!(
+            "{words} of {}: reading the keys and certificates hangs",
+            path.display()
+        ))
     }
 
     /// Has the files read again now. Returns whether there are any.
@@ -196,23 +218,36 @@ impl Security {
         self.certificates.is_some() || self.keys.is_some()
     }
 
-    /// Reads the files again and again, and logs each new warning. Never returns.
-    pub(super) async fn follow(self: Arc<Self>) {
-        *lock(&self.of_files) = self.exposed_files();
+    /// Reads the files again and again, and logs each new warning.
+    pub(super) fn start_following(self: Arc<Self>) {
+        spawn_loop(TASK, move || Arc::clone(&self).follow());
+    }
+
+    async fn follow(self: Arc<Self>) {
+        *self.of_files.lock() = self.exposed_files();
         let mut logged = Vec::new();
         loop {
-            let warnings = self.warnings();
-            for warning in warnings.iter().filter(|it| !logged.contains(*it)) {
-                warn!("{warning}");
-            }
-            logged = warnings;
-            let _ = tokio::time::timeout(RELOAD_INTERVAL, self.reload.notified()).await;
+            self.log_new_warnings(&mut logged);
+            let _ = timeout(RELOAD_INTERVAL, self.reload.notified()).await;
             let security = Arc::clone(&self);
-            let _ = tokio::task::spawn_blocking(move || security.reload()).await;
+            let reload = move || restarting_on_thread(TASK, || security.reload());
+            let mut reloading = tokio::task::spawn_blocking(reload);
+            while timeout(RELOAD_INTERVAL, &mut reloading).await.is_err() {
+                self.log_new_warnings(&mut logged);
+            }
         }
     }
 
+    fn log_new_warnings(&self, logged: &mut Vec<String>) {
+        let warnings = self.warnings();
+        for warning in warnings.iter().filter(|it| !logged.contains(*it)) {
+            warn!("{warning}");
+        }
+        *logged = warnings;
+    }
+
     fn reload(&self) {
+        let _busy = pulse::busy(Work::KeyFiles);
         let first = self.read();
         if first == (None, None) {
             return;
@@ -258,7 +293,7 @@ impl Security {
         if let (Some((path, keyring)), Some(files)) = (&self.keys, keys) {
             report("access keys", path, Ok(keyring.reload_files(files)));
         }
-        *lock(&self.of_files) = warnings;
+        *self.of_files.lock() = warnings;
     }
 
     fn exposed_files(&self) -> Vec<String> {
@@ -295,10 +330,6 @@ fn first_few(mut warnings: Vec<String>) -> Vec<String> {
 
 fn now() -> u64 {
     moment::now() / 1000
-}
-
-fn lock(warnings: &Mutex<Vec<String>>) -> std::sync::MutexGuard<'_, Vec<String>> {
-    warnings.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A network that adds the warnings of its process to its own, for `status`.

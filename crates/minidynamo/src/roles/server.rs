@@ -47,6 +47,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     }
     let hosts = config::required(settings.zookeeper.clone(), "server", "zookeeper")?;
     let data_dir = config::required(settings.data_dir.clone(), "server", "data-dir")?;
+    let exit_when_stuck = settings.exit_when_stuck.unwrap_or_default();
     let admin_listen = settings.admin_listen.unwrap_or(ROUTER_ADMIN_LISTEN);
     let security = Arc::new(Security::new(&security, &dynamodb)?);
     let sessions = Sessions::new(&hosts, settings.session_timeout, &zookeeper, &security)?;
@@ -61,7 +62,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     if args.common.check_config {
         return process::end_check(&log);
     }
-    process::run(&log, admin_listen, &security, async {
+    process::run(&log, admin_listen, exit_when_stuck, &security, async {
         // The router comes first, so that a port conflict is found before any data is touched.
         let service = router_role::start(router, "--grpc-port").await?;
         let advertised = node.advertise.clone();

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
+use watchdog::tasks::{spawn_owned, surviving};
 
 use super::log_writer::LogWriter;
 use super::security::Security;
@@ -30,16 +31,11 @@ impl Signals {
         };
         // Closing a terminal sends it, and so do tools that rotate logs or ask for a reload.
         let mut hangup = install(SignalKind::hangup())?;
-        tokio::spawn(async move {
-            while hangup.recv().await.is_some() {
-                if security.request_reload() {
-                    tracing::info!(
-                        "SIGHUP: reading certificates and keys again; other settings need a restart"
-                    );
-                } else {
-                    tracing::warn!("ignoring SIGHUP: to change settings, restart the process");
-                }
-            }
+        spawn_owned(async move {
+            while surviving("SIGHUP", reload_on(&mut hangup, &security))
+                .await
+                .is_none()
+            {}
         });
         Ok(Self {
             terminate: install(SignalKind::terminate())?,
@@ -58,7 +54,7 @@ impl Signals {
     /// From now on, the next signal ends the process at once.
     pub(super) fn exit_at_next(self) {
         let first = Instant::now();
-        tokio::spawn(async move {
+        spawn_owned(async move {
             let Self {
                 mut terminate,
                 mut interrupt,
@@ -73,5 +69,17 @@ impl Signals {
             LogWriter::of_process().flush(Duration::from_millis(100));
             std::process::exit(IMPATIENT);
         });
+    }
+}
+
+async fn reload_on(hangup: &mut Signal, security: &Security) {
+    while hangup.recv().await.is_some() {
+        if security.request_reload() {
+            tracing::info!(
+                "SIGHUP: reading certificates and keys again; other settings need a restart"
+            );
+        } else {
+            tracing::warn!("ignoring SIGHUP: to change settings, restart the process");
+        }
     }
 }

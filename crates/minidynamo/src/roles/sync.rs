@@ -7,6 +7,7 @@ use std::sync::Arc;
 use locks::Mutex;
 use sync::{Phase, Progress};
 use tokio_util::sync::CancellationToken;
+use watchdog::tasks::spawn_owned;
 
 use super::admin::{self, Reports};
 use super::descriptors;
@@ -25,7 +26,7 @@ pub(crate) fn start() -> Result<CancellationToken, Failure> {
     let mut signals = Signals::install(Arc::default())?;
     let stop = CancellationToken::new();
     let token = stop.clone();
-    tokio::spawn(async move {
+    spawn_owned(async move {
         signals.next().await;
         stop.cancel();
         signals.exit_at_next();

@@ -12,14 +12,16 @@ use std::io;
 use std::net::{SocketAddr, ToSocketAddrs, UdpSocket};
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use coordination::records::{ClusterRecord, Record as _};
 use coordination::tree::Node;
 use coordination::{Connect, Error, Server, SessionState, SharedCoordination};
-use locks::watch;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use locks::{Mutex, watch};
 use model::ClusterId;
 use model::address::is_loopback;
 use tls::Files;
@@ -149,16 +151,30 @@ impl Sessions {
 
     /// The number of sessions that are connected.
     pub(super) fn connected(&self) -> usize {
-        let open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let open = self.open.lock();
         let connected = |session: &&watch::Receiver<_>| {
             is_in_use(session) && session.borrow().connected().is_some()
         };
         open.iter().filter(connected).count()
     }
 
+    /// Whether a new process would find the address of any server.
+    pub(super) async fn is_name_known(&self) -> bool {
+        let look_up = |server: String| async move { environment::look_up_anew(&server).await };
+        let servers = self.servers.split(',').map(with_port);
+        let answers: FuturesUnordered<_> = servers.map(look_up).collect();
+        answers.any(async |it| it.is_ok()).await
+    }
+
+    /// Tries a session of its own, because the process's client may be blocked.
+    pub(super) async fn accepts_session(&self) -> bool {
+        // Dropping the session closes it.
+        self.options.connect().await.is_ok()
+    }
+
     fn add(&self, session: &SharedCoordination) {
         self.opened.fetch_add(1, Ordering::Relaxed);
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.lock();
         open.retain(is_in_use);
         open.push(session.session());
     }

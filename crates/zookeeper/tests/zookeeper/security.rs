@@ -82,6 +82,7 @@ async fn furnish(session: SharedCoordination) -> Election {
         release: String::new(),
         backup_store: None,
         backup_store_trouble: None,
+        trouble: String::new(),
         offer: coordination::records::RouterOffer::default(),
         distances: coordination::records::RouterDistances::default(),
         security: coordination::records::RouterSecurity::default(),

@@ -82,8 +82,8 @@ impl Intake {
     }
 
     pub(super) fn read_from_disk(&self, reads: &mut Vec<DiskRead>) {
-        // On a slow disk, the reads must not wait for each other, nor the stream for them.
-        if reads.first().is_some_and(|it| !it.1.has_slow_reads()) {
+        // On a slow or hung disk, the reads must not wait for each other, nor the stream for them.
+        if reads.first().is_some_and(|it| !it.1.has_slow_reads()) && !watchdog::is_stuck() {
             while reads.len() > GROUP {
                 let group: Vec<_> = reads[..GROUP]
                     .iter()

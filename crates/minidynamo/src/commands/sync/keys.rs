@@ -17,6 +17,7 @@ use futures::future::{BoxFuture, Shared};
 use locks::Mutex;
 use sync::Fault;
 use tokio::time::Instant;
+use watchdog::tasks::spawn_owned;
 
 use self::provider::Provider;
 pub(super) use self::provider::{is_switched_on, region};
@@ -145,7 +146,7 @@ impl Keyring {
     fn fetch(self: &Arc<Self>, state: &mut State) -> Fetch {
         let (this, due) = (Arc::clone(self), state.next_fetch);
         let start = || {
-            let task = tokio::spawn(async move {
+            let task = spawn_owned(async move {
                 if let Some(due) = due {
                     tokio::time::sleep_until(due).await;
                 }

@@ -17,7 +17,9 @@ use std::time::{Duration, Instant};
 
 use ::dynamodb::access::Requester;
 use locks::{Condvar, Mutex};
+use pulse::Work;
 use serde_json::{Value, json};
+use watchdog::tasks::restarting_on_thread;
 
 /// The interval between two lines with the count of a repeated refusal.
 const COUNT_INTERVAL: Duration = Duration::from_mins(1);
@@ -143,14 +145,20 @@ impl AuditLog {
         });
         let thread = std::thread::Builder::new().name("audit-log".to_owned());
         let writing = Arc::clone(&shared);
-        let writer = Mutex::new(Some(thread.spawn(move || writing.write_until_closed())?));
+        let write = move || restarting_on_thread("the audit log", || writing.write_until_closed());
+        let writer = Mutex::new(Some(thread.spawn(write)?));
         Ok(Self { shared, writer })
     }
 
     /// Why lines are missing in the file, if any are.
     pub fn trouble(&self) -> Option<String> {
-        let state = self.shared.state.lock();
         let path = self.shared.path.display();
+        if watchdog::report().hung.contains(&Work::AuditLog) {
+            return Some(format!(
+                "the audit log {path} can't be written: the write hangs"
+            ));
+        }
+        let state = self.shared.state.lock();
         match (&state.error, state.lost) {
             (Some(error), _) => Some(format!("the audit log {path} can't be written: {error}")),
             (None, 0) => None,
@@ -281,6 +289,7 @@ fn append_to(path: &Path) -> io::Result<File> {
 
 /// Removes from `bytes` what it has written, so that a retry continues in the middle of a line.
 fn append(path: &Path, bytes: &mut Vec<u8>) -> io::Result<()> {
+    let _busy = pulse::busy(Work::AuditLog);
     let mut file = append_to(path)?;
     while !bytes.is_empty() {
         match file.write(bytes)? {

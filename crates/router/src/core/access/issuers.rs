@@ -15,6 +15,7 @@ use async_trait::async_trait;
 use locks::Mutex;
 use tokio::sync::{OwnedMutexGuard, Semaphore};
 use tokio::time::{Instant, timeout};
+use watchdog::tasks::spawn_owned;
 
 /// After this time, the next token fetches the keys again. So a withdrawn key stops working.
 const FRESH_FOR: Duration = Duration::from_mins(5);
@@ -130,7 +131,7 @@ impl Known {
             self.update(fetcher.as_deref()).await;
             *last = Some(Instant::now());
         };
-        let _ = tokio::spawn(update).await;
+        let _ = spawn_owned(update).await;
     }
 
     async fn update(&self, fetcher: Option<&dyn Fetcher>) {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::sync::Weak;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use super::backoff::Backoff;
-use super::trigger_health::{LagGauge, TriggerReport};
+use super::trigger_health::{Gauges, TriggerReport};
 
 /// The record names this many troubles of each kind, of at most this many characters. So it fits
 /// into a znode.
@@ -59,7 +58,7 @@ pub(crate) struct Reports {
     /// All triggers of the cluster, by their UUIDs.
     pub(crate) triggers: Mutex<BTreeMap<String, TriggerReport>>,
     /// Those that run on this router.
-    pub(super) trigger_gauges: Mutex<BTreeMap<String, Weak<LagGauge>>>,
+    pub(crate) trigger_gauges: Gauges,
     reporters: AtomicU64,
     /// The record as it was last read.
     pub(super) published: Mutex<BackupsRecord>,

@@ -2,11 +2,14 @@
 //!
 //! A task that has stalled saves nothing. So a trigger's own router also asks a [`LagGauge`].
 
-use std::sync::{Arc, Weak};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ::triggers::LastResult;
+use locks::Mutex;
 use model::RouterId;
+use tokio::time::Instant;
 
 use super::roster::Roster;
 use crate::core::admin::Admin;
@@ -16,6 +19,8 @@ const UNSAVED_LAG: Duration = Duration::from_secs(10);
 
 /// Computes the lag of a trigger that runs on this router, without the help of its tasks.
 pub(crate) type LagGauge = dyn Fn() -> Duration + Send + Sync;
+/// By the ids of their triggers.
+pub(crate) type Gauges = Mutex<BTreeMap<String, Arc<LagGauge>>>;
 
 /// How a trigger is doing. Its router reports this about once a second.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -71,20 +76,42 @@ pub(crate) fn note_unowned(admin: &Admin) {
     }
 }
 
-/// The gauge counts until the caller drops it.
-pub(crate) fn add_gauge(admin: &Admin, uuid: &str, gauge: &Arc<LagGauge>) {
-    let mut gauges = admin.reports.trigger_gauges.lock();
-    gauges.retain(|_, it| it.strong_count() > 0);
-    gauges.insert(uuid.to_owned(), Arc::downgrade(gauge));
+/// Keeps a trigger's gauge in the reports. If it is dropped without [`Self::remove`], as after a
+/// panic, the lag counts from then until the trigger runs again.
+pub(crate) struct Gauged<'a> {
+    gauges: &'a Gauges,
+    uuid: &'a str,
+    gauge: Arc<LagGauge>,
 }
 
-fn own_lag(admin: &Admin, uuid: &str) -> Option<Duration> {
-    let gauge = admin
-        .reports
-        .trigger_gauges
-        .lock()
-        .get(uuid)
-        .and_then(Weak::upgrade)?;
+impl<'a> Gauged<'a> {
+    pub(crate) fn new(gauges: &'a Gauges, uuid: &'a str, gauge: Arc<LagGauge>) -> Self {
+        gauges.lock().insert(uuid.to_owned(), Arc::clone(&gauge));
+        Self {
+            gauges,
+            uuid,
+            gauge,
+        }
+    }
+
+    pub(crate) fn remove(self) {
+        self.gauges.lock().remove(self.uuid);
+    }
+}
+
+impl Drop for Gauged<'_> {
+    fn drop(&mut self) {
+        let ended = Instant::now();
+        if let Some(gauge) = self.gauges.lock().get_mut(self.uuid)
+            && Arc::ptr_eq(gauge, &self.gauge)
+        {
+            *gauge = Arc::new(move || ended.elapsed());
+        }
+    }
+}
+
+fn own_lag(gauges: &Gauges, uuid: &str) -> Option<Duration> {
+    let gauge = gauges.lock().get(uuid).cloned()?;
     Some(gauge()).filter(|lag| *lag >= UNSAVED_LAG)
 }
 
@@ -96,10 +123,30 @@ pub(crate) fn all(admin: &Admin) -> Vec<TriggerHealth> {
         ..report.health.clone()
     };
     let mut all: Vec<_> = admin.reports.triggers.lock().values().map(health).collect();
-    for trigger in all.iter_mut().filter(|it| it.enabled) {
-        trigger.lag = own_lag(admin, &trigger.uuid)
+    let own = admin.sessions.router().and_then(|it| roster.address(it));
+    let is_own = |it: &TriggerHealth| it.enabled && it.router.as_deref() == own;
+    for trigger in all.iter_mut().filter(|it| is_own(it)) {
+        trigger.lag = own_lag(&admin.reports.trigger_gauges, &trigger.uuid)
             .unwrap_or_default()
             .max(trigger.lag);
     }
     all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_lag_of_an_interrupted_trigger_grows() {
+        let gauges = Gauges::default();
+        let start = |uuid| Gauged::new(&gauges, uuid, Arc::new(|| Duration::ZERO));
+        drop(start("interrupted"));
+        start("released").remove();
+        tokio::time::advance(UNSAVED_LAG).await;
+        assert_eq!(own_lag(&gauges, "interrupted"), Some(UNSAVED_LAG));
+        assert_eq!(own_lag(&gauges, "released"), None);
+        let _running = start("interrupted");
+        assert_eq!(own_lag(&gauges, "interrupted"), None);
+    }
 }

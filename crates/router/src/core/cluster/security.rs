@@ -82,6 +82,7 @@ mod tests {
                     release: String::new(),
                     backup_store: None,
                     backup_store_trouble: None,
+                    trouble: String::new(),
                     offer: coordination::records::RouterOffer::default(),
                     distances: coordination::records::RouterDistances::default(),
                     address: format!("{host}:7400"),

@@ -110,6 +110,7 @@ pub(crate) async fn status(
         .and_then(|id| cluster.routers.get_mut(&id))
     {
         own.security = security;
+        own.trouble = watchdog::troubles().join("; ");
         own.backup_store_trouble
             .clone_from(&admin.shared.store_trouble.lock());
     }

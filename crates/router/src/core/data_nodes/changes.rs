@@ -16,10 +16,11 @@ use environment::Duties;
 use locks::{Mutex, watch};
 use model::{NodeId, TableId};
 use tokio::sync::Notify;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
+use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 use tracing::debug;
+use watchdog::tasks::{restarting, spawn_loop};
 
 use super::DataNodes;
 
@@ -27,6 +28,7 @@ use super::DataNodes;
 const WAKE_PAUSE: Duration = Duration::from_millis(20);
 /// Another set of tables needs new streams. This is the least time between two sets.
 const REOPEN_PAUSE: Duration = Duration::from_millis(100);
+const TASK: &str = "waking triggers";
 
 /// The watches of each table. Only a change of the keys notifies.
 type Inboxes = watch::Sender<BTreeMap<TableId, Vec<Arc<Inbox>>>>;
@@ -36,7 +38,7 @@ type Inboxes = watch::Sender<BTreeMap<TableId, Vec<Arc<Inbox>>>>;
 pub(super) struct Watches {
     inboxes: Inboxes,
     /// The task that keeps the streams open. It ends with the last watch.
-    task: Mutex<Weak<JoinSet<Infallible>>>,
+    task: Mutex<Weak<AbortOnDropHandle<Infallible>>>,
 }
 
 /// The hints for one watch.
@@ -80,7 +82,7 @@ pub(crate) struct ChangeWatch {
     inbox: Arc<Inbox>,
     inboxes: Inboxes,
     quiet_until: Instant,
-    _task: Arc<JoinSet<Infallible>>,
+    _task: Arc<AbortOnDropHandle<Infallible>>,
 }
 
 impl ChangeWatch {
@@ -133,9 +135,9 @@ impl DataNodes {
         });
         let mut running = self.watches.task.lock();
         let task = running.upgrade().unwrap_or_else(|| {
-            let mut task = JoinSet::new();
-            task.spawn(Arc::clone(self).watch_all_nodes());
-            Arc::new(task)
+            let nodes = Arc::clone(self);
+            let task = spawn_loop(TASK, move || Arc::clone(&nodes).watch_all_nodes());
+            Arc::new(AbortOnDropHandle::new(task))
         });
         *running = Arc::downgrade(&task);
         ChangeWatch {
@@ -149,13 +151,18 @@ impl DataNodes {
 
     async fn watch_all_nodes(self: Arc<Self>) -> Infallible {
         let (mut inboxes, mut members) = (self.watches.inboxes.subscribe(), self.pool.members());
-        let mut streams = Duties::default();
+        let mut streams = Duties::new(TASK);
         loop {
             let tables: Vec<_> = inboxes.borrow_and_update().keys().map(|it| it.0).collect();
             let nodes = members.borrow_and_update().clone();
             let wanted = nodes.into_iter().map(|node| ((node, tables.clone()), ()));
             streams.set(wanted, |(node, tables), ()| {
-                Arc::clone(&self).watch_node(*node, tables.clone())
+                let nodes = Arc::clone(&self);
+                let node = *node;
+                let tables = tables.clone();
+                restarting(TASK, move || {
+                    Arc::clone(&nodes).watch_node(node, tables.clone())
+                })
             });
             sleep(REOPEN_PAUSE).await;
             // `self` has both senders, so neither fails.

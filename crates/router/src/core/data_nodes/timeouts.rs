@@ -107,6 +107,7 @@ impl Timeouts {
                 history.slowest = None;
             }
             if history.late_call.is_empty() {
+                #[expect(clippy::disallowed_methods, reason = "a panic loses one sample")]
                 history.late_call.spawn(async move {
                     let has_answered = timeout_at(end, call).await.ok()?;
                     has_answered.then(|| Sample::since(begun))

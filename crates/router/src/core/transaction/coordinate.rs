@@ -34,6 +34,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, warn};
 use txn::Coordinator;
 use txn::coordinator::{Conclusion, Effect, Event, Vote};
+use watchdog::tasks::spawn_owned;
 
 use super::group::{Named, unexpected_response};
 use super::plan::Plan;
@@ -107,7 +108,7 @@ impl Transactions {
         };
         let (reply, answer) = oneshot::channel();
         let driver = Driver::new(Arc::clone(self), Arc::clone(session), work);
-        tokio::spawn(driver.run(reply, room));
+        spawn_owned(driver.run(reply, room));
         // If the task ended without an answer, its runtime was shut down.
         answer
             .await
@@ -262,7 +263,7 @@ impl Driver {
         drop(room);
         if self.coordinator.owes_cancellation() {
             let sessions = shared.transactions.sessions.subscribe();
-            tokio::spawn(withdraw::run(sessions, self.named(), self.entry()));
+            spawn_owned(withdraw::run(sessions, self.named(), self.entry()));
         }
     }
 

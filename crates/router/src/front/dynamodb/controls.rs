@@ -25,6 +25,7 @@ use http::StatusCode;
 use locks::Mutex;
 use rpc::hooks::TestHooks;
 use serde_json::{Value, json};
+use watchdog::tasks::spawn_owned;
 
 use self::effects::Effect;
 pub use self::effects::RoughEffects;
@@ -186,7 +187,7 @@ impl Controls {
             let message = format!("the reset has failed: {error}; reset again");
             Err(Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, message))
         };
-        tokio::spawn(reset).await.unwrap_or_else(broken)
+        spawn_owned(reset).await.unwrap_or_else(broken)
     }
 
     /// Remembers the state to which `reset` returns. Call it after the seed, before the port opens.

@@ -42,6 +42,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::transport::server::Connected as _;
+use watchdog::tasks::spawn_owned;
 
 use super::Service;
 use super::compression::Compression;
@@ -117,7 +118,8 @@ pub(crate) async fn serve(
             activity: Activity::default(),
         });
         // Each poll locks the token, so each connection has its own.
-        connections.spawn(serve_connection(client, socket, stop.child_token()));
+        let serving = serve_connection(client, socket, stop.child_token());
+        spawn_owned(connections.track_future(serving));
     }
     if let Some(controls) = &service.controls {
         controls.traffic.end_delays();
@@ -305,6 +307,12 @@ fn health(service: &Service, request: &Request<Body>) -> HttpResponse {
     let is_ready = service.database.health.borrow().ready;
     if !is_ready && request.uri().path() != "/health/live" {
         return plain(StatusCode::SERVICE_UNAVAILABLE, NOT_READY);
+    }
+    if watchdog::is_exiting() && request.uri().path() == SERVING {
+        return plain(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "not serving: the process is stuck\n",
+        );
     }
     if service.database.is_cut_off() && request.uri().path() == SERVING {
         return plain(

@@ -28,6 +28,7 @@ use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
+use watchdog::tasks::spawn_owned;
 
 use super::call::{Accepted, no_memory};
 use super::sender::Sender;
@@ -306,7 +307,7 @@ async fn carry_out(
             let put = async move {
                 transact_put::transact_put(&database, request, accepted.call()).await
             };
-            let put = AbortOnDropHandle::new(tokio::spawn(put));
+            let put = AbortOnDropHandle::new(spawn_owned(put));
             ResultKind::TransactPut(put.await.map_err(Error::outcome_unknown)??)
         }
         OperationKind::TransactGet(request) => {

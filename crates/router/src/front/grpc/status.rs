@@ -45,6 +45,7 @@ pub(crate) async fn status(
         dynamodb_address: router.dynamodb.unwrap_or_default(),
         controller: status.controller == Some(id),
         backup_store_trouble: router.backup_store_trouble.unwrap_or_default(),
+        trouble: router.trouble,
         zookeeper_distance_millis: router.distances.zookeeper_millis,
     });
     let zookeeper = status.zookeeper.into_iter().map(|it| ZookeeperServer {

@@ -11,6 +11,7 @@ use api::Reason;
 use backup::{Definition, End, Ending, Gap, Info};
 use model::{Archive, Level, Table, TableId, TableName, TableSettings, Timestamp};
 use tokio::time::{Instant, timeout, timeout_at};
+use watchdog::tasks::spawn_owned;
 
 use super::record::{Kind, Named};
 use super::round::Writer;
@@ -199,7 +200,7 @@ pub(super) async fn note_end_of(admin: &Admin, table: TableId, archive: u64, cau
                 backoff.pause().await;
             }
         };
-        let written = tokio::spawn(timeout(admin.options.timing.backups.day, write));
+        let written = spawn_owned(timeout(admin.options.timing.backups.day, write));
         drop(timeout(A_MOMENT, written).await);
     }
 }

@@ -15,6 +15,7 @@ use futures::future::try_join_all;
 use model::{Archive, ArchiveId, Level, LoadFrom, Table, TableId, TableName, Timestamp};
 use tokio::time::{Instant, timeout, timeout_at};
 use tracing::warn;
+use watchdog::tasks::spawn_owned;
 
 use super::catalog::{Backup, State};
 use super::record::{Kind, Named};
@@ -311,7 +312,7 @@ pub(crate) async fn delete(admin: &Admin, backup: &Backup) -> Result<(), Error> 
         )));
     }
     folder.withdraw().await?;
-    let purged = tokio::spawn(async move {
+    let purged = spawn_owned(async move {
         if let Err(error) = folder.purge().await {
             warn!(archive = %id, %error, "the files of a deleted backup are still in the backup store");
         }

@@ -24,6 +24,7 @@ use model::{Archive, Bounds, Breakage, Cause, Change, CollectTree as _, Timestam
 use tokio::sync::SemaphorePermit;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
+use watchdog::tasks::spawn_owned;
 
 use super::Error;
 use super::close::{self, Answers};
@@ -310,7 +311,7 @@ impl<'a> Writer<'a> {
             origin: answers.origin(),
         };
         let folder = self.folder.clone();
-        let file = tokio::spawn(async move { folder.pack_changes(header, pending.lines).await });
+        let file = spawn_owned(async move { folder.pack_changes(header, pending.lines).await });
         reading.packing.push_back(Packing {
             file,
             after,

@@ -13,6 +13,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, info, warn};
+use watchdog::tasks::restarting;
 
 use super::machine::{Controller, Effect, Event, Known, Patience};
 use super::{features, index_marks, relist, repair, splits};
@@ -61,15 +62,15 @@ pub(crate) async fn run(database: &Arc<Database>, session: &Arc<Session>) {
             _ = deposed.wait_for(|leadership| !leadership.is_leader()) => {
                 info!(router = %session.router, "this router is no longer the controller");
             }
-            () = lead(database, session) => {}
-            () = sweep::run(&database.transactions, session) => {}
-            () = relist::run(database, session, &doubted) => {}
-            () = Box::pin(features::collect_doubts(database, &doubted)) => {}
-            () = Box::pin(features::run(database, session, &doubted)) => {}
-            () = Box::pin(index_marks::run(database, session)) => {}
-            () = Box::pin(repair::run(database, session)) => {}
-            () = Box::pin(splits::run(admin)) => {}
-            () = Box::pin(report::publish(admin, &*session.store)) => {}
+            () = restarting("creating and deleting tables", || lead(database, session)) => {}
+            () = restarting("recovering transactions", || sweep::run(&database.transactions, session)) => {}
+            () = restarting("finding lost tables", || relist::run(database, session, &doubted)) => {}
+            () = restarting("the settings of tables", || features::collect_doubts(database, &doubted)) => {}
+            () = restarting("the settings of tables", || features::run(database, session, &doubted)) => {}
+            () = restarting("completing indexes", || index_marks::run(database, session)) => {}
+            () = restarting("repairs", || repair::run(database, session)) => {}
+            () = restarting("splits", || splits::run(admin)) => {}
+            () = restarting("reports on backups", || report::publish(admin, &*session.store)) => {}
         }
     }
 }
@@ -101,6 +102,8 @@ async fn lead(database: &Arc<Database>, session: &Arc<Session>) {
             },
             Some(done) = tasks.join_next() => match done {
                 Ok(event) => event,
+                // The state machine would wait for the lost event for ever.
+                Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
                 Err(error) => {
                     warn!(%error, "a task of the controller has failed");
                     None
@@ -111,6 +114,7 @@ async fn lead(database: &Arc<Database>, session: &Arc<Session>) {
         let Some(event) = event else { continue };
         for effect in machine.step(begin.elapsed(), event) {
             debug!(?effect, "controller");
+            #[expect(clippy::disallowed_methods, reason = "a panic restarts this loop")]
             tasks.spawn(Arc::clone(&hands).carry_out(effect));
         }
     }

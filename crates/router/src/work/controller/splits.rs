@@ -69,6 +69,7 @@ pub(super) async fn run(admin: &Admin) {
                     settle = SETTLE;
                 }
                 Ok((id, failure)) => planner.ended(begin.elapsed(), id, failure),
+                Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
                 Err(error) => {
                     warn!(%error, "the driver of a split has failed");
                     (planner, drivers) = (Planner::new(split_bytes), JoinSet::new());
@@ -91,6 +92,7 @@ pub(super) async fn run(admin: &Admin) {
         }
         for (id, work) in plan.start {
             let admin = admin.clone();
+            #[expect(clippy::disallowed_methods, reason = "a panic restarts this loop")]
             drivers.spawn(async move {
                 let failure = driver::perform(&admin, id, work).await.err();
                 debug!(shard = %id, ?work, ?failure, "the driver of a split has ended");

@@ -22,7 +22,7 @@ enum Duty {
 
 /// Runs until it is dropped, which ends all tasks.
 pub(super) async fn run(admin: &Admin) {
-    let mut tasks = Duties::default();
+    let mut tasks = Duties::new("backups and restores");
     let mut changes = admin.directory.changes();
     let mut roster = admin.shared.share.roster_changes();
     loop {

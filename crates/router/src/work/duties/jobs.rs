@@ -50,7 +50,8 @@ type Known = BTreeMap<JobId, State>;
 pub(super) async fn run(admin: &Admin, store: &dyn Coordination, watch: &mut Watch) {
     let (mut roster, mut known) = (admin.shared.share.roster_changes(), Known::new());
     let mut change = Some(Change::Everything);
-    let (mut tasks, turns) = (Duties::default(), Arc::new(Semaphore::new(TURNS)));
+    let mut tasks = Duties::new("exports and imports");
+    let turns = Arc::new(Semaphore::new(TURNS));
     let mut tables = admin.directory.changes();
     let mut expiry = interval(admin.options.timing.backups.collect_every);
     expiry.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
+use watchdog::tasks::note_panic;
 
 use super::budget::{Account, Reads};
 use super::claim::{Claim, Lease};
@@ -19,7 +20,7 @@ use super::record::{Owner, State, Trigger};
 use super::run::{Progress, Run, ShardHealth};
 use super::{Triggers, shard};
 use crate::core::background::shards::soon;
-use crate::core::background::trigger_health::{LagGauge, add_gauge};
+use crate::core::background::trigger_health::{Gauged, LagGauge};
 use crate::core::database::Database;
 use crate::core::session::Session;
 
@@ -149,6 +150,7 @@ impl Shards {
                     Arc::clone(run),
                     Arc::clone(self.hints.entry(number).or_default()),
                 );
+                #[expect(clippy::disallowed_methods, reason = "a panic restarts the trigger")]
                 self.tasks.spawn(async move {
                     (
                         number,
@@ -189,7 +191,7 @@ async fn run_shards(run: &Arc<Run>) {
     let waiting_time = changes.waiting_time();
     let gauged = Arc::clone(run);
     let gauge: Arc<LagGauge> = Arc::new(move || gauged.lag().max(waiting_time()));
-    add_gauge(admin, &run.trigger.uuid, &gauge);
+    let reported = Gauged::new(&admin.reports.trigger_gauges, &run.trigger.uuid, gauge);
     let mut tables = admin.directory.changes();
     let (mut shards, mut source, mut may_start) = (Shards::default(), run.source(), true);
     loop {
@@ -205,7 +207,7 @@ async fn run_shards(run: &Arc<Run>) {
             Some(ended) = shards.tasks.join_next() => {
                 let Ok(ended) = ended else {
                     // After a panic, the trigger begins again at its saved positions.
-                    sleep(SAVE_EVERY).await;
+                    run.stop.run_until_cancelled(sleep(note_panic("triggers"))).await;
                     break;
                 };
                 shards.finish(run, ended);
@@ -233,4 +235,5 @@ async fn run_shards(run: &Arc<Run>) {
             shards.finish(run, ended);
         }
     }
+    reported.remove();
 }

@@ -13,6 +13,7 @@ use model::CollectTree as _;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
+use watchdog::tasks::surviving;
 
 use super::record::{Known, State, Trigger, read_usable};
 use super::{Triggers, runner};
@@ -72,7 +73,8 @@ pub(crate) async fn run(database: &Arc<Database>, shared: &Arc<Triggers>, sessio
                         trigger,
                         stop.clone(),
                     );
-                    let handle = tasks.spawn(shared.tasks.track_future(run));
+                    #[expect(clippy::disallowed_methods, reason = "`surviving` reports a panic")]
+                    let handle = tasks.spawn(surviving("triggers", shared.tasks.track_future(run)));
                     Task {
                         modified_millis,
                         stop,

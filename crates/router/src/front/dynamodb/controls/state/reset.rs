@@ -41,6 +41,7 @@ pub(super) async fn run(
     let mut tasks = JoinSet::new();
     for (table, _) in image.tables.iter().zip(kept).filter(|(_, it)| it.is_none()) {
         let (cluster, table) = (cluster.clone(), Arc::clone(table));
+        #[expect(clippy::disallowed_methods, reason = "a panic fails the reset")]
         tasks.spawn(async move { replace::create(&cluster, &table).await });
     }
     for created in tasks.join_all().await {
