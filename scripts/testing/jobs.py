@@ -43,11 +43,13 @@ class Running:
     def __init__(self, job: Job) -> None:
         self.job, self.begun = job, time.monotonic()
         self.output = tempfile.TemporaryFile()  # noqa: SIM115 (`read` closes it)
+        # The crate `locks` reports a cycle here, also from a server whose death the test would survive.
+        self.lock_report = tempfile.NamedTemporaryFile()  # noqa: SIM115 (likewise)
         # A group, not a session: Linux compares priorities only within a session.
         self.process = subprocess.Popen(
             job.command,
             cwd=job.folder,
-            env=os.environ | job.variables,
+            env=os.environ | job.variables | {"TEST_LOCK_REPORT": self.lock_report.name},
             stdout=self.output,
             stderr=self.output,
             process_group=0,
@@ -68,7 +70,8 @@ class Running:
             code = self.process.returncode = os.waitstatus_to_exitcode(status)
             self.send(signal.SIGKILL)
             remark = f"\nGot signal {-code}.\n" if code < 0 else ""
-            return Result(self.job.name, code == 0, seconds, usage.ru_utime + usage.ru_stime, self.read() + remark)
+            has_passed = code == 0 and os.path.getsize(self.lock_report.name) == 0
+            return Result(self.job.name, has_passed, seconds, usage.ru_utime + usage.ru_stime, self.read() + remark)
         if seconds > self.job.max_seconds:
             where = stacks.of_job(self.process.pid)
             stop([self])
@@ -76,9 +79,9 @@ class Running:
         return None
 
     def read(self) -> str:
-        with self.output:
+        with self.output, self.lock_report:
             self.output.seek(0)
-            return self.output.read().decode(errors="replace")
+            return (self.output.read() + self.lock_report.read()).decode(errors="replace")
 
 
 def stop(jobs: list[Running]) -> None:

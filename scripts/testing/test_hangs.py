@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from testing import binaries, needs, stacks
-from testing.jobs import Job, Running, stop
+from testing.jobs import Job, Queue, Running, run, stop
 
 # It has two threads, and a server in another session, which ends with it.
 HUNG_TEST = """
@@ -112,3 +112,10 @@ def test_each_repeat_that_hangs_is_ended(
 @pytest.mark.parametrize("arguments", ["--repeat 0", "--timeout 1m", "--repeat 2 -- --nocapture"])
 def test_wrong_arguments_are_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, arguments: str) -> None:
     assert run_tests(tmp_path, monkeypatch, "true", arguments) == 2
+
+
+def test_a_cycle_of_locks_fails_a_test_that_exits_with_0() -> None:
+    job = Job("crate/lib survives", ["sh", "-c", 'echo "can deadlock" >>"$TEST_LOCK_REPORT"'])
+    [result] = run([Queue([job], 1)], lambda _: None)
+    assert not result.has_passed
+    assert result.output == "can deadlock\n"

@@ -13,7 +13,6 @@ use std::ops::{Deref, DerefMut};
 use held::Held;
 
 /// A library's guard, and the record that this thread holds its lock.
-#[must_use = "the lock is released at once"]
 pub struct Guard<G> {
     inner: G,
     held: Held,

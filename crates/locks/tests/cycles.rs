@@ -1,5 +1,6 @@
 //! A cycle aborts its process, so each test runs again in a child.
-#![cfg(all(test, feature = "checked", feature = "watch"))]
+#![cfg(test)]
+#![cfg(all(feature = "checked", feature = "watch"))]
 
 use std::process::Command;
 

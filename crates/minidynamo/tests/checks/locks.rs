@@ -1,65 +1,44 @@
-//! No field of a struct literal may take a lock just to read a value.
-//!
-//! Rust keeps such a guard until the whole statement ends. So the later fields run under a lock that
-//! is easy to overlook, and can deadlock. Read the value with `let` first.
+//! Servers take their blocking locks from the crate `locks`, whose test build checks their order.
 
 use std::fs;
 use std::path::Path;
 
 use crate::documents::files;
 
-const GUARDS: [&str; 5] = [
-    ".lock()",
-    ".read()",
-    ".write()",
-    ".borrow()",
-    ".borrow_and_update()",
+/// Paths in `crates` that are no part of a server, or wrap the libraries.
+const EXEMPT: [&str; 5] = [
+    "locks/",
+    "client/",
+    "storage/src/disk/sim",
+    "/testing",
+    "tests",
 ];
 
-/// The fields with a temporary guard. It relies on the layout of `rustfmt`.
-fn offenders(source: &str) -> Vec<String> {
-    let lines: Vec<_> = source.lines().map(str::trim).collect();
-    let joined = lines.join("\n").replace("\n.", ".").replace(".await", "");
-    let is_name = |it: &str| it.chars().all(|it| it == '_' || it.is_alphanumeric());
-    let offends = |line: &&str| {
-        line.split_once(": ").is_some_and(|(name, value)| {
-            let keeps = |guard| !value.contains('*') && value.ends_with(&format!("{guard},"));
-            let takes = |guard| value.contains(guard) && !keeps(guard);
-            is_name(name) && GUARDS.into_iter().any(takes)
+fn takes_unchecked_lock(statement: &str) -> bool {
+    let names = |module, items: &[&str]| {
+        statement.split(module).skip(1).any(|rest: &str| {
+            let is_list = rest.starts_with('{');
+            items
+                .iter()
+                .any(|it| rest.starts_with(it) || is_list && rest.contains(it))
         })
     };
-    joined.lines().filter(offends).map(str::to_owned).collect()
+    statement.contains("parking_lot")
+        || names("std::sync::", &["Mutex", "RwLock"])
+        || names("tokio::sync::", &["watch"])
 }
 
 #[test]
-fn a_temporary_guard_in_a_field_is_found() {
-    for (source, offends) in [
-        ("  report: self.report.lock().clone(),", true),
-        (
-            "  differ: self\n    .roster\n    .borrow()\n    .differ(),",
-            true,
-        ),
-        ("  is_idle: !*self.is_busy.borrow(),", true),
-        ("  kept: self.life.lock(),", false),
-        ("  kept: self.door.write().await,", false),
-        ("  let report: Report = self.report.lock().clone();", false),
-    ] {
-        assert_eq!(offenders(source).len(), usize::from(offends), "{source}");
-    }
-}
-
-#[test]
-fn no_struct_literal_hides_a_lock() {
+fn no_server_takes_a_lock_past_the_check() {
+    assert!(takes_unchecked_lock("use std::sync::{Arc, Mutex}"));
     let mut paths = Vec::new();
     let crates = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    for entry in fs::read_dir(crates).unwrap() {
-        files(&entry.unwrap().path().join("src"), ".rs", &mut paths);
-    }
+    files(crates, ".rs", &mut paths);
     assert!(paths.len() > 100, "{paths:?}");
-    let mut found = Vec::new();
-    for path in paths {
-        let fields = offenders(&fs::read_to_string(&path).unwrap());
-        found.extend(fields.iter().map(|it| format!("{}: {it}", path.display())));
-    }
-    assert!(found.is_empty(), "read these with `let` first: {found:#?}");
+    paths.retain(|path| {
+        let name = path.strip_prefix(crates).unwrap().to_string_lossy();
+        let source = fs::read_to_string(path).unwrap();
+        !EXEMPT.iter().any(|it| name.contains(it)) && source.split(';').any(takes_unchecked_lock)
+    });
+    assert!(paths.is_empty(), "use the crate `locks` in {paths:#?}");
 }
