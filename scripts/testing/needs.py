@@ -21,7 +21,7 @@ GROUPS = {
     ],
     "system": [
         "storage/storage power::",
-        f"minidynamo/e2e ({AS_USER}|migrate|terminal|transaction_edges|upgrade)::",
+        f"minidynamo/e2e ({AS_USER}|half_alive|migrate|terminal|transaction_edges|upgrade)::",
     ],
     "clients": [f"minidynamo/e2e ({AS_USER})::"],
     "runners": ["minidynamo/e2e (policies|runners)::"],

@@ -18,6 +18,7 @@ mod distance;
 mod dynamodb;
 mod failover;
 mod global_tables;
+mod half_alive;
 mod home;
 mod import;
 mod large_values;

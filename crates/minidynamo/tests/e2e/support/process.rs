@@ -22,6 +22,7 @@ pub(crate) const BINARY: &str = env!("CARGO_BIN_EXE_minidynamo");
 ///
 /// Dropping it kills the process and searches its stderr for panics.
 pub(crate) struct Process {
+    may_panic: bool,
     name: String,
     command: Vec<String>,
     environment: Vec<(String, String)>,
@@ -46,6 +47,7 @@ impl Process {
         let mut command = vec![BINARY.to_owned()];
         command.extend(arguments.into_iter().map(Into::into));
         Self {
+            may_panic: false,
             name: name.to_owned(),
             command,
             environment: Vec::new(),
@@ -77,6 +79,11 @@ impl Process {
     /// Removes an environment variable from the next start on.
     pub(crate) fn remove_variable(&mut self, name: &str) {
         self.environment.retain(|(set, _)| set != name);
+    }
+
+    /// Otherwise a panic in its log fails the test.
+    pub(crate) fn allow_panics(&mut self) {
+        self.may_panic = true;
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -262,7 +269,7 @@ impl Drop for Process {
             for line in &lines[lines.len().saturating_sub(TAIL)..] {
                 eprintln!("{line}");
             }
-        } else {
+        } else if !self.may_panic {
             let line = stderr.lines().find(|line| line.contains("panicked"));
             assert!(
                 line.is_none(),

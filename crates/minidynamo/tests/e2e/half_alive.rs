@@ -1,0 +1,152 @@
+//! One part of a data node stops, while the rest of its process runs.
+#![cfg(target_os = "linux")]
+
+use std::time::Duration;
+
+use api::v1::{NodeStatus, ScanRequest};
+use rustix::process::Signal;
+use serde_json::json;
+
+use crate::support::{
+    BINARY, Cluster, ClusterOptions, Http, Output, admin_address, eventually, http_get, metrics_of,
+};
+
+const TIMEOUT: Duration = Duration::from_mins(2);
+
+/// Three data nodes with the library `faults.c`, and a router.
+async fn prepare(arguments: &[&str]) -> Cluster {
+    let mut cluster = ClusterOptions::new(0, 1).prepare().await;
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/half_alive/faults.c");
+    let library = cluster
+        .directory
+        .path()
+        .join("faults.so")
+        .display()
+        .to_string();
+    let built = Output::of_words(&["cc", "-shared", "-fPIC", "-o", &library, source]).await;
+    assert_eq!(built.code, 0, "{built:?}");
+    for _ in 0..3 {
+        let node = cluster.add_node(arguments);
+        cluster.nodes[node].set_variable("LD_PRELOAD", &library);
+    }
+    cluster
+}
+
+async fn until_node(cluster: &Cluster, node: usize, what: &str, holds: fn(&NodeStatus) -> bool) {
+    eventually(what, TIMEOUT, || async {
+        let status = cluster.tables(0).status().await;
+        let mut nodes = status.map_err(|it| format!("{it:?}"))?.nodes;
+        nodes.retain(|it| cluster.nodes[node].address().ends_with(&it.address));
+        nodes
+            .iter()
+            .any(holds)
+            .then_some(())
+            .ok_or(format!("{nodes:?}"))
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_with_a_hung_read_hands_over_and_exits_once_that_is_safe() {
+    let mut cluster = prepare(&["--cache-memory=2MiB", "--exit-when-stuck=10s"]).await;
+    cluster.start_all().await;
+    cluster.tables(0).create("cold", 1, 3).await.unwrap();
+    let kv = cluster.kv(0);
+    for key in 0..120 {
+        kv.put("cold", key.to_string(), vec![key; 100_000])
+            .await
+            .unwrap();
+    }
+    let scan = || async {
+        let request = ScanRequest {
+            table: "cold".to_owned(),
+            consistent: true,
+            ..ScanRequest::default()
+        };
+        kv.raw().scan(request).await.map(drop)
+    };
+    let sick = cluster.busiest_leader().await;
+    let absent = (sick + 1) % 3;
+    cluster.nodes[absent].kill();
+
+    cluster.nodes[sick].signal(Signal::USR1);
+    let is_named = |it: &NodeStatus| it.trouble.contains("stuck in a read from the disk");
+    tokio::select! {
+        () = until_node(&cluster, sick, "status names the node", is_named) => {}
+        () = async { loop { let _ = scan().await; } } => {}
+    }
+    until_node(&cluster, sick, "it hands over, and keeps voting", |it| {
+        it.leaders == 0 && it.trouble.contains("a shard would lose its majority")
+    })
+    .await;
+    eventually("the new leader serves", TIMEOUT, scan).await;
+    let health = http_get(admin_address(&cluster.nodes[sick]), "/health/serving").await;
+    assert!(health.unwrap().contains(" 200 "));
+    let metrics = metrics_of(&cluster.nodes[sick]).await;
+    let stuck = metrics
+        .lines()
+        .find_map(|it| it.strip_prefix("minidynamo_stuck_parts "));
+    assert_ne!(stuck.unwrap(), "0");
+
+    cluster.nodes[absent].start().await;
+    assert_eq!(cluster.nodes[sick].wait_end(TIMEOUT).await.code(), Some(1));
+    let log = cluster.nodes[sick].stderr();
+    assert!(log.lines().last().unwrap().contains("a read from the disk"));
+    cluster.nodes[sick].start().await;
+    cluster.assert_replicas_equal("cold").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn indexes_go_on_after_a_panic_of_their_task() {
+    let mut cluster = prepare(&[]).await;
+    let search = "nm --no-sort --print-size \"$0\" | grep ' [tT] .*6upkeep.*10Dispatcher4tick17h'";
+    let symbol = Output::of_words(&["sh", "-c", search, BINARY]).await.stdout;
+    assert_eq!(symbol.lines().count(), 1, "{symbol}");
+    for node in &mut cluster.nodes {
+        node.set_variable("PANIC_IN", &symbol);
+        node.allow_panics();
+    }
+    cluster.start_all().await;
+    let http = Http::of(&cluster.routers[0]);
+    let table = json!({
+        "TableName": "people",
+        "BillingMode": "PAY_PER_REQUEST",
+        "AttributeDefinitions": [
+            {"AttributeName": "id", "AttributeType": "S"},
+            {"AttributeName": "city", "AttributeType": "S"},
+        ],
+        "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
+        "GlobalSecondaryIndexes": [{
+            "IndexName": "by-city",
+            "KeySchema": [{"AttributeName": "city", "KeyType": "HASH"}],
+            "Projection": {"ProjectionType": "ALL"},
+        }],
+    });
+    let created = http.call("CreateTable", table, "").await;
+    assert!(created["TableDescription"].is_object(), "{created}");
+
+    for node in 0..3 {
+        cluster.nodes[node].signal(Signal::USR2);
+        until_node(&cluster, node, "status names the task", |it| {
+            it.trouble
+                .contains("the task for indexes, streams and TTL has panicked once")
+        })
+        .await;
+    }
+    let metrics = metrics_of(&cluster.nodes[0]).await;
+    assert!(metrics.contains("\nminidynamo_task_panics_total 1\n"));
+
+    let item = json!({"id": {"S": "ada"}, "city": {"S": "London"}});
+    let put = json!({"TableName": "people", "Item": item});
+    eventually("the table takes the item", TIMEOUT, || async {
+        let response = http.call("PutItem", put.clone(), "").await;
+        (response == json!({})).then_some(()).ok_or(response)
+    })
+    .await;
+    let scan = json!({"TableName": "people", "IndexName": "by-city"});
+    eventually("the item reaches the index", TIMEOUT, || async {
+        let page = http.call("Scan", scan.clone(), "").await;
+        (page["Items"] == json!([item])).then_some(()).ok_or(page)
+    })
+    .await;
+}
