@@ -60,6 +60,24 @@ groups:
           description: "`/health/serving` on its admin port has the reason. Check its network, and start the data nodes that are down."
           manual: docs/operating/monitoring.md#health-checks
 
+      - alert: MinidynamoStuck
+        expr: max_over_time(minidynamo_stuck_parts[15m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A process is stuck, or was in the last 15 minutes
+          description: "Its log names the part. Check its disk. If it has not restarted itself, `status` says why."
+          manual: docs/operating/troubleshooting.md#a-process-is-stuck
+
+      - alert: MinidynamoTaskPanicked
+        expr: increase(minidynamo_task_panics_total[15m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A background task has panicked
+          description: "It has started again, and `status` names it. This is a bug: report it with the log."
+          manual: docs/operating/troubleshooting.md#a-process-panics
+
       - alert: MinidynamoProblem
         expr: minidynamo_problem == 1
         for: 10m

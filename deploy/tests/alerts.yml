@@ -23,6 +23,8 @@ tests:
       - {series: 'minidynamo_replicas{cluster="b",state="follower"}', values: 8x120}
       - {series: 'minidynamo_serving{cluster="a"}', values: 1x120}
       - {series: 'minidynamo_problem{cluster="a"}', values: 0x120}
+      - {series: 'minidynamo_stuck_parts{cluster="a"}', values: 0x120}
+      - {series: 'minidynamo_task_panics_total{cluster="a"}', values: 1x120}
       - {series: 'minidynamo_keys_differ{cluster="a"}', values: 0x120}
       - {series: 'minidynamo_revoked_keys_in_file{cluster="a"}', values: 0x120}
       - {series: 'minidynamo_zookeeper_connected{cluster="a"}', values: 1x120}
@@ -38,6 +40,8 @@ tests:
       - {series: 'minidynamo_ready{cluster="NotReady"}', values: 0x120}
       - {series: 'minidynamo_serving{cluster="NotServing"}', values: 0x120}
       - {series: 'minidynamo_problem{cluster="Problem"}', values: 1x120}
+      - {series: 'minidynamo_stuck_parts{cluster="Stuck"}', values: 1x110 0x9}
+      - {series: 'minidynamo_task_panics_total{cluster="TaskPanicked"}', values: 0+1x120}
       - {series: 'minidynamo_shards{cluster="ShardsUnavailable"}', values: 12x120}
       - {series: 'minidynamo_replicas{cluster="ShardsUnavailable",state="leader"}', values: 11x120}
       - {series: 'minidynamo_expected_replicas{cluster="ReplicasMissing"}', values: 3x120}
