@@ -9,9 +9,9 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
-# gdb waits for ever for a thread that hangs in the kernel.
-MAX_SECONDS_EACH = 30
-MAX_SECONDS_IN_ALL = 180
+# gdb waits for ever for a thread that hangs in the kernel. On a busy machine, it needs over 30 s for our symbols.
+MAX_SECONDS_EACH = 120
+MAX_SECONDS_IN_ALL = 600
 GDB = ["gdb", "--batch", "--nx", "-iex", "set auto-load off", "-ex", "thread apply all -c backtrace 100"]
 
 
