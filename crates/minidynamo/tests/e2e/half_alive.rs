@@ -52,7 +52,7 @@ async fn a_node_with_a_hung_read_hands_over_and_exits_once_that_is_safe() {
     cluster.start_all().await;
     cluster.tables(0).create("cold", 1, 3).await.unwrap();
     let kv = cluster.kv(0);
-    for key in 0..120 {
+    for key in 0..200 {
         kv.put("cold", key.to_string(), vec![key; 100_000])
             .await
             .unwrap();
@@ -66,6 +66,10 @@ async fn a_node_with_a_hung_read_hands_over_and_exits_once_that_is_safe() {
         kv.raw().scan(request).await.map(drop)
     };
     let sick = cluster.busiest_leader().await;
+    until_node(&cluster, sick, "the items are on disk", |it| {
+        it.storage.as_ref().is_some_and(|it| it.flushed_bytes > 0)
+    })
+    .await;
     let absent = (sick + 1) % 3;
     cluster.nodes[absent].kill();
 
