@@ -34,10 +34,8 @@ impl Thread {
                 fail(&[nesting]);
             }
             let pair = [outer.class.addresses(), inner.class.addresses()];
-            if self.recorded.insert(pair)
-                && outer.class != inner.class
-                && let Err(cycle) = ORDER.lock().add(nesting)
-            {
+            let is_known = outer.class != inner.class && !self.recorded.insert(pair);
+            if !is_known && let Err(cycle) = ORDER.lock().add(nesting) {
                 fail(&cycle);
             }
         }
@@ -65,19 +63,16 @@ fn fail(cycle: &[Nesting]) -> ! {
 impl Class {
     fn addresses(self) -> [usize; 2] {
         let created = std::ptr::from_ref(self.created).addr();
-        [created, self.value_type.as_ptr().addr()]
+        [created, self.lock_type.as_ptr().addr()]
     }
 }
 
 impl Taken {
     #[track_caller]
     pub(super) fn here<T: ?Sized>(created: Place, instance: usize) -> Self {
-        let value_type = std::any::type_name::<T>();
+        let lock_type = std::any::type_name::<T>();
         Self {
-            class: Class {
-                created,
-                value_type,
-            },
+            class: Class { created, lock_type },
             instance,
             at: Location::caller(),
         }

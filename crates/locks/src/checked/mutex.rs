@@ -54,7 +54,7 @@ impl<T: ?Sized + fmt::Debug> fmt::Debug for Mutex<T> {
 impl<T: ?Sized> Mutex<T> {
     #[track_caller]
     fn taken(&self) -> Taken {
-        Taken::here::<T>(self.created, std::ptr::from_ref(self).addr())
+        Taken::here::<Self>(self.created, std::ptr::from_ref(self).addr())
     }
 
     pub fn get_mut(&mut self) -> &mut T {

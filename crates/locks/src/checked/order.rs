@@ -2,6 +2,9 @@
 //!
 //! Its nodes are *classes*, as in Linux's lockdep: all locks of one type that one line creates. So
 //! the graph stays small, and a path on one shard meets the opposite path on another.
+//!
+//! Fields of one type share a class if their struct derives `Default`. Their distance is the same in
+//! each such struct, so it shows which of them a thread has taken first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,7 +15,7 @@ pub(super) type Place = &'static Location<'static>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Class {
     pub(super) created: Place,
-    pub(super) value_type: &'static str,
+    pub(super) lock_type: &'static str,
 }
 
 /// A lock, and where a thread took it.
@@ -34,28 +37,43 @@ pub(super) struct Nesting {
 impl fmt::Display for Nesting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { outer, inner } = self;
-        writeln!(f, "  {} holds {}", outer.at, outer.class.value_type)?;
-        writeln!(f, "    while {} takes {}", inner.at, inner.class.value_type)
+        writeln!(f, "  {} holds {}", outer.at, outer.class.lock_type)?;
+        writeln!(f, "    while {} takes {}", inner.at, inner.class.lock_type)
     }
 }
 
-/// The first nesting of each pair of classes, by the outer one and the inner one.
-pub(super) struct Order(BTreeMap<Class, BTreeMap<Class, Nesting>>);
+pub(super) struct Order {
+    /// The first nesting of each pair of classes, by the outer one and the inner one.
+    between: BTreeMap<Class, BTreeMap<Class, Nesting>>,
+    /// The first nesting within each class, by the distance from the outer lock to the inner one.
+    within: BTreeMap<(Class, usize), Nesting>,
+}
 
 impl Order {
     pub(super) const fn new() -> Self {
-        Self(BTreeMap::new())
+        Self {
+            between: BTreeMap::new(),
+            within: BTreeMap::new(),
+        }
     }
 
-    /// Records a nesting of two classes. Fails with the cycle that it would close.
+    /// Records a nesting of two locks. Fails with the cycle that it would close.
     pub(super) fn add(&mut self, nesting: Nesting) -> Result<(), Vec<Nesting>> {
         let outer = nesting.outer.class;
         let inner = nesting.inner.class;
+        if outer == inner {
+            let distance = nesting.inner.instance.wrapping_sub(nesting.outer.instance);
+            if let Some(opposite) = self.within.get(&(outer, distance.wrapping_neg())) {
+                return Err(vec![*opposite, nesting]);
+            }
+            self.within.entry((outer, distance)).or_insert(nesting);
+            return Ok(());
+        }
         if let Some(mut cycle) = self.path(inner, outer, &mut BTreeSet::new()) {
             cycle.push(nesting);
             return Err(cycle);
         }
-        let under_outer = self.0.entry(outer).or_default();
+        let under_outer = self.between.entry(outer).or_default();
         under_outer.entry(inner).or_insert(nesting);
         Ok(())
     }
@@ -67,7 +85,7 @@ impl Order {
         if !seen.insert(from) {
             return None;
         }
-        self.0.get(&from)?.iter().find_map(|(next, nesting)| {
+        self.between.get(&from)?.iter().find_map(|(next, nesting)| {
             let mut path = self.path(*next, to, seen)?;
             path.insert(0, *nesting);
             Some(path)

@@ -53,7 +53,7 @@ impl<T: ?Sized + fmt::Debug> fmt::Debug for RwLock<T> {
 impl<T: ?Sized> RwLock<T> {
     #[track_caller]
     fn taken(&self) -> Taken {
-        Taken::here::<T>(self.created, std::ptr::from_ref(self).addr())
+        Taken::here::<Self>(self.created, std::ptr::from_ref(self).addr())
     }
 
     pub fn get_mut(&mut self) -> &mut T {

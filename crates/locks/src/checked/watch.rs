@@ -28,7 +28,7 @@ struct Lock {
 impl Lock {
     #[track_caller]
     fn taken<T>(self) -> Taken {
-        Taken::here::<T>(self.created, self.number)
+        Taken::here::<Sender<T>>(self.created, self.number)
     }
 }
 
