@@ -16,6 +16,9 @@ use crate::standstill::Part;
 use crate::tasks;
 use crate::verdict::{Peers, Restart, Verdict};
 
+/// Begins the trouble of a stuck process. Commands look for these words.
+pub const STUCK: &str = "the process is stuck";
+
 /// The pause between two answers of a task, while an exit is due.
 pub const ANSWER_EVERY: Duration = Duration::from_secs(2);
 /// It covers that pause, and a question that runs into its timeout.
@@ -89,7 +92,7 @@ impl Report {
         if self.stuck.is_empty() {
             return None;
         }
-        let stuck = format!("the process is stuck in {}", self.stuck.join(", and in "));
+        let stuck = format!("{STUCK} in {}", self.stuck.join(", and in "));
         Some(match &self.verdict {
             Verdict::StayForPeers(why) | Verdict::StayForRestart(why) => {
                 format!("{stuck}. It keeps running, because {why}")

@@ -23,7 +23,7 @@ pub fn cluster(status: &StatusResponse, wide: bool) -> String {
 pub(crate) fn cluster_with(status: &StatusResponse, internal: u32, wide: bool) -> String {
     let health = match (status.shards, status.problems.len()) {
         (0, _) => ", no shard yet",
-        (_, 0) => ", every shard can serve",
+        (_, 0) if stuck_leaders(status) == 0 => ", every shard can serve",
         _ => "",
     };
     let headline = format!(
@@ -71,6 +71,15 @@ pub(crate) fn cluster_with(status: &StatusResponse, internal: u32, wide: bool) -
     parts.join("\n")
 }
 
+/// The shards that stuck nodes still lead. Whether they can serve is unknown.
+pub(crate) fn stuck_leaders(status: &StatusResponse) -> u32 {
+    let stuck = status
+        .nodes
+        .iter()
+        .filter(|it| it.trouble.starts_with(watchdog::STUCK));
+    stuck.map(|it| it.leaders).sum()
+}
+
 fn troubled_routers(status: &StatusResponse) -> impl Iterator<Item = &RouterStatus> {
     status.routers.iter().filter(|it| !it.trouble.is_empty())
 }
@@ -97,12 +106,14 @@ fn troubles(status: &StatusResponse) -> String {
         .filter(|it| !it.backup_store_trouble.is_empty())
         .count() as u32;
     let unwell_routers = troubled_routers(status).count() as u32;
+    let stuck = stuck_leaders(status);
     let failing = status.triggers.iter().filter(|it| it.failing).count() as u32;
     let checks = status.nodes.iter().flat_map(|node| &node.file_checks);
     let damaged: u32 = checks.map(|it| it.damaged_shards().len() as u32).sum();
     let lost = status.zones.iter().filter(|it| zones::is_lost(it)).count() as u32;
     let troubles = [
         (problems, count(problems, "shard") + " CAN'T SERVE"),
+        (stuck, count(stuck, "shard") + " with a STUCK LEADER"),
         (
             status.under_replicated_shards,
             count(status.under_replicated_shards, "shard") + " UNDER-REPLICATED",
@@ -433,6 +444,23 @@ table people NO_QUORUM in shards 4-5: 1 of 3 replicas answers
         status.nodes[1].address = status.nodes[0].address.clone();
         let text = cluster(&status, false);
         assert!(text.contains("?  0000000000000002\n"), "{text}");
+    }
+
+    #[test]
+    fn a_shard_with_a_stuck_leader_is_not_said_to_serve() {
+        let mut status = example();
+        status.problems.clear();
+        status.nodes[0].trouble = format!("{} in a read from the disk", watchdog::STUCK);
+        for leaders in [0, 2] {
+            status.nodes[0].leaders = leaders;
+            let text = cluster(&status, false);
+            assert_eq!(
+                text.contains("every shard can serve"),
+                leaders == 0,
+                "{text}"
+            );
+            assert_eq!(text.contains("2 shards with a STUCK LEADER"), leaders == 2);
+        }
     }
 
     #[test]
