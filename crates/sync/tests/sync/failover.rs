@@ -90,7 +90,8 @@ fn a_promotion_opens_the_way_back() {
         sites.source.fill(ITEMS - 5..ITEMS + 5, 1);
         sites.promote(false).await.unwrap();
         assert_eq!(sites.target.table().view(), Some("NEW_IMAGE"));
-        assert_eq!(sites.target.table().expiry, sites.source.table().expiry);
+        let expiry = sites.source.table().expiry.clone();
+        assert_eq!(sites.target.table().expiry, expiry);
         sites.target.fill(0..5, 2);
         sites.target.delete(7);
 
@@ -99,7 +100,8 @@ fn a_promotion_opens_the_way_back() {
         back.catch_up(&[Adopt]).await;
         assert_eq!(back.target.table().expiry, None);
         back.promote(false).await.unwrap();
-        assert_eq!(back.target.table().expiry, back.source.table().expiry);
+        let expiry = back.source.table().expiry.clone();
+        assert_eq!(back.target.table().expiry, expiry);
         sites.source.delete(8);
         Sites::of(&sites.source, &sites.target)
             .catch_up(&[Adopt])
