@@ -69,6 +69,7 @@ def build_deb(release: Release, binary: Binary, native: Path, work: Path) -> Pat
     install(binary, native, tree / "usr", "/usr", "vendor-completions")
     write(tree / "etc/minidynamo/minidynamo.toml", (DEPLOY / "minidynamo.toml").read_bytes())
     write(tree / "etc/logrotate.d/minidynamo", (sources / "logrotate").read_bytes())
+    write(tree / "etc/needrestart/conf.d/minidynamo.conf", (sources / "needrestart.conf").read_bytes())
     write(tree / "usr/share/lintian/overrides/minidynamo", (sources / "lintian-overrides").read_bytes())
     documents = tree / "usr/share/doc/minidynamo"
     write(documents / "copyright", (sources / "copyright").read_text() + (ROOT / "LICENSE-MIT").read_text())
