@@ -135,7 +135,10 @@ impl DataNode for Service {
     ) -> Result<Response<DescribeResponse>, Status> {
         let request = request.into_inner();
         Ok(Response::new(match request.relay_to {
-            0 => self.describe_replicas(request).await,
+            0 => match request.stream_reads_of {
+                Some(shard) => self.describe_stream_reads(request.table, shard),
+                None => self.describe_replicas(request).await,
+            },
             _ => self.relay_describe(request).await?,
         }))
     }

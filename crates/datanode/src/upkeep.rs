@@ -5,7 +5,7 @@
 //! | `feed` | sends its changes to an index table, fills a new one, and compares it with the items |
 //! | `settle` | records what the index tables have confirmed, and trims the change log. A follower does that if its own space is short |
 //! | `roll` | closes the shards of a stream by age |
-//! | `expiry` | searches for expired items |
+//! | `expiry` | searches for expired items, and deletes them as fast as the change log's readers allow |
 //!
 //! These tasks only read the applied state and send [commands](model::Upkeep). The shards decide
 //! what a command does, and every command may be repeated or late. So a task can end at any moment,
@@ -29,6 +29,7 @@ mod links;
 mod roll;
 mod settle;
 pub(crate) mod stalls;
+mod stream_reads;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -167,6 +168,10 @@ impl Dispatcher {
                 .led
                 .range(ShardId::new(id.0, 0)..=ShardId::new(id.0, u32::MAX));
             shards.extend(led.map(|(shard, _)| *shard));
+            if table.features.expiry.is_some() {
+                // The census counts followers too.
+                shards.extend(table.shards.iter().map(|it| ShardId::new(id.0, it.number)));
+            }
             has_recovery |= table.shards.iter().any(Shard::is_recovered);
         }
         // The shards of another table may feed this one.
@@ -179,6 +184,12 @@ impl Dispatcher {
         let (left, begun) = &mut self.sweep;
         if left.is_empty() && begun.elapsed() >= SWEEP.0 {
             (*left, *begun) = (self.links.readers.all(), Instant::now());
+            let now_millis = self.links.clock.now().monotonic_millis;
+            self.links
+                .readers
+                .board()
+                .stream_reads
+                .forget_old(now_millis);
         }
         shards.extend(std::iter::from_fn(|| left.pop_first()).take(SWEEP.1));
     }
@@ -202,6 +213,10 @@ impl Dispatcher {
         let configured = reader.as_ref().and_then(ReadHandle::configured);
         self.census
             .count_log(shard, configured.as_ref().map(|it| &it.progress));
+        let table = self.tables.get(&shard.table);
+        let may_fill = table.is_some_and(|it| it.features.expiry.is_some())
+            && configured.as_ref().is_some_and(expiry::has_readers);
+        self.census.set_expiring(shard, may_fill);
         let led = reader.filter(|it| !it.sealed() && links.readers.is_led_by(shard, links.node));
         let configured = configured.filter(|_| led.is_some());
         self.census
@@ -227,7 +242,6 @@ impl Dispatcher {
             let version = it.schema.features.version;
             (Duty::Changes { version, fed }, Work::Changes(it))
         });
-        let table = self.tables.get(&shard.table);
         let expiry = table.and_then(|it| it.features.expiry.as_ref()).map(|it| {
             let attribute = it.clone();
             (Duty::Expiry { attribute }, Work::Expiry(it))

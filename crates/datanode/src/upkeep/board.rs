@@ -11,6 +11,7 @@ use model::{CollectTree as _, Feed, Progress, ShardId, TableId};
 use tokio::sync::Notify;
 
 use super::stalls::Stalls;
+use super::stream_reads::StreamReads;
 use crate::damage::Damage;
 
 /// Limits a wait, because an item may expire in a million years.
@@ -25,6 +26,8 @@ pub(crate) struct Board {
     pub(crate) change_log_bytes: AtomicU64,
     /// The part of the space for change logs that the largest one must leave to the others.
     pub(crate) change_log_claims: AtomicU64,
+    /// The same if TTL fills all the change logs that it can fill.
+    pub(super) expiry_claims: AtomicU64,
     /// Whether other nodes contradict this node's wall clock.
     pub(crate) wrong_clock: AtomicBool,
     /// Whether the disk has too little free space for streams to grow.
@@ -39,8 +42,11 @@ pub(crate) struct Board {
     pub(crate) lost_copies: Mutex<Vec<ShardId>>,
     /// The node's latest session with ZooKeeper.
     pub(crate) session: Mutex<Option<Weak<dyn Coordination>>>,
+    /// When the node last found that ZooKeeper had lost its record.
+    pub(crate) rejoined: Mutex<Option<tokio::time::Instant>>,
     pub(crate) damage: Damage,
     pub(crate) stalls: Stalls,
+    pub(crate) stream_reads: StreamReads,
     /// The number of expired items that this node's leaders have deleted.
     pub(crate) expired_items: AtomicU64,
     /// Since when shards have too many expired items, on the monotonic clock.

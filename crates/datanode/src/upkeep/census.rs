@@ -15,6 +15,8 @@ pub(super) struct Census {
     /// The sizes of the change logs that have changes, and their sum.
     logs: BTreeMap<ShardId, u64>,
     log_bytes: u64,
+    /// The replicas whose change logs TTL can fill.
+    expiring: BTreeSet<ShardId>,
     /// Whether a change log was counted since the space was last shared.
     has_changed: bool,
     /// The led shards that have given up an index.
@@ -33,6 +35,27 @@ impl Census {
             self.logs.insert(shard, progress.bytes);
             self.log_bytes += progress.bytes;
         }
+    }
+
+    pub(super) fn set_expiring(&mut self, shard: ShardId, is_expiring: bool) {
+        self.has_changed |= if is_expiring {
+            self.expiring.insert(shard)
+        } else {
+            self.expiring.remove(&shard)
+        };
+    }
+
+    /// The share once TTL has filled all its logs. The first log of a wave can't keep more.
+    fn expiry_share(&self, space: u64) -> u64 {
+        let others = self
+            .logs
+            .iter()
+            .filter(|(shard, _)| !self.expiring.contains(shard));
+        let filled = self.expiring.iter().map(|_| u64::MAX);
+        share(
+            space,
+            others.map(|(_, bytes)| *bytes).chain(filled).collect(),
+        )
     }
 
     /// `None`: the node does not lead the shard, or the shard has no features.
@@ -75,6 +98,9 @@ impl Census {
         board
             .change_logs
             .store(self.logs.len() as u64, Ordering::Relaxed);
+        board
+            .expiry_claims
+            .store(space - self.expiry_share(space), Ordering::Relaxed);
         let share = share(space, self.logs.values().copied().collect());
         let large = self.logs.iter().filter(|(_, bytes)| **bytes > share);
         let large: Vec<_> = large.map(|(shard, _)| *shard).collect();
@@ -158,6 +184,17 @@ mod tests {
             (vec![40, 70, 50], 33),
         ] {
             assert_eq!(share(100, sizes.clone()), expected, "{sizes:?}");
+        }
+    }
+
+    #[test]
+    fn ttl_leaves_space_for_the_logs_that_it_has_yet_to_fill() {
+        let mut census = Census::default();
+        census.logs.insert(ShardId::new(1, 0), 10);
+        census.logs.insert(ShardId::new(2, 0), 5);
+        for (number, is_expiring, expected) in [(0, true, 90), (1, true, 45), (0, false, 85)] {
+            census.set_expiring(ShardId::new(2, number), is_expiring);
+            assert_eq!(census.expiry_share(100), expected);
         }
     }
 

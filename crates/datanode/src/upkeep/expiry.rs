@@ -8,13 +8,18 @@
 //! |---|---|---|
 //! | usual | small, in turn with the node's other shards | one command at a time, unless commits are slow |
 //! | hurried | large, without rests | several commands for each shard |
+//!
+//! At both speeds, deletions [wait for the readers](pacer) of the change log.
 
+mod pacer;
 mod pass;
+mod triggers;
+mod wave;
 
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use environment::Priority;
@@ -25,7 +30,10 @@ use shard::{Expiring, ReadHandle};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use self::pacer::Pacer;
+pub(super) use self::pacer::has_readers;
 use self::pass::Pass;
+use self::triggers::Triggers;
 use super::board::wait_for_news;
 use super::links::Links;
 use super::stalls::SearchState;
@@ -56,6 +64,8 @@ pub(super) struct Searches {
     resting: Mutex<()>,
     usual_commands: Semaphore,
     hurried_commands: Semaphore,
+    triggers: Mutex<Triggers>,
+    started: Instant,
 }
 
 impl Default for Searches {
@@ -65,6 +75,8 @@ impl Default for Searches {
             resting: Mutex::default(),
             usual_commands: Semaphore::new(1),
             hurried_commands: Semaphore::new(NODE_COMMANDS),
+            triggers: Mutex::default(),
+            started: Instant::now(),
         }
     }
 }
@@ -78,6 +90,9 @@ struct Search<'a> {
     /// A test's hooks delay the deletions by this time.
     delay: Duration,
     pass: locks::Mutex<Pass>,
+    pacer: Mutex<Pacer>,
+    /// The size of the items whose deletion is under way.
+    proposed_bytes: AtomicU64,
     /// The shard's LSN when the last search began, plus its deletions.
     known_lsn: u64,
     state: Arc<locks::Mutex<SearchState>>,
@@ -100,6 +115,9 @@ impl Search<'_> {
             let (lsn, begun) = (reader.last_lsn(), Instant::now());
             *self.pass.get_mut() = Pass::new(self.before_seconds(links.clock.now().wall_millis));
             let is_whole = self.search().await;
+            if is_whole {
+                self.pacer.get_mut().end_search();
+            }
             let pass = std::mem::take(self.pass.get_mut());
             self.known_lsn = lsn.0 + pass.deleted_items();
             let (ended, size) = (Instant::now(), reader.size());
@@ -237,13 +255,37 @@ impl Search<'_> {
     }
 
     async fn delete(&self, page: Page) {
-        let (links, shard, keys) = (self.links, self.reader.shard(), page.found.expired);
+        let mut keys = &page.found.expired[..];
         let Some(bytes_each) = page.found.expired_bytes.checked_div(keys.len()) else {
             return;
         };
         if !self.delay.is_zero() {
             sleep(self.delay).await;
         }
+        while !keys.is_empty() {
+            let mut pacer = self.pacer.lock().await;
+            let count = pacer.admit(self, keys.len(), bytes_each as u64).await;
+            let bytes = (count * bytes_each) as u64;
+            self.proposed_bytes.fetch_add(bytes, Ordering::Relaxed);
+            drop(pacer);
+            let (admitted, rest) = keys.split_at(count);
+            self.propose(&page, admitted.to_vec()).await;
+            self.proposed_bytes.fetch_sub(bytes, Ordering::Relaxed);
+            keys = rest;
+        }
+        // The shard keeps items that were renewed or are in a transaction.
+        let (reader, keys) = (self.reader.clone(), page.found.expired);
+        let count = move || reader.items()?.count_absent(&keys);
+        let deleted = self.links.read(count).await.unwrap_or(0);
+        self.pass.lock().add_deleted(deleted, deleted * bytes_each);
+        let board = self.links.readers.board();
+        board
+            .expired_items
+            .fetch_add(deleted as u64, Ordering::Relaxed);
+    }
+
+    async fn propose(&self, page: &Page, keys: Vec<Key>) {
+        let (links, shard) = (self.links, self.reader.shard());
         // Deletions fill the change log like other writes.
         let board = links.readers.board();
         while board.is_throttled(shard, links.clock.now().monotonic_millis) {
@@ -253,7 +295,7 @@ impl Search<'_> {
             version: page.version,
             attribute: self.attribute.to_owned(),
             before_seconds: page.before_seconds,
-            keys: keys.clone(),
+            keys,
         };
         let (turn, longest) = if page.is_hurried {
             (self.shared.hurried_commands.acquire().await, TURN.1)
@@ -266,16 +308,6 @@ impl Search<'_> {
         if is_slow {
             proposal.await;
         }
-        // The shard keeps items that were renewed or are in a transaction.
-        let reader = self.reader.clone();
-        let deleted = links
-            .read(move || reader.items()?.count_absent(&keys))
-            .await
-            .unwrap_or(0);
-        self.pass.lock().add_deleted(deleted, deleted * bytes_each);
-        board
-            .expired_items
-            .fetch_add(deleted as u64, Ordering::Relaxed);
     }
 
     fn before_seconds(&self, wall_millis: u64) -> u64 {
@@ -316,6 +348,8 @@ impl Searches {
             attribute: &attribute,
             delay,
             pass: locks::Mutex::default(),
+            pacer: Mutex::new(Pacer::new()),
+            proposed_bytes: AtomicU64::new(0),
             known_lsn: reader.last_lsn().0,
             state: links.readers.board().stalls.add_search(reader.shard()),
         };

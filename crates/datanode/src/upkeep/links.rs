@@ -1,4 +1,4 @@
-//! How the upkeep tasks reach shards, disks and the clocks of other nodes.
+//! How the upkeep tasks reach shards, disks and other nodes.
 
 mod delivery;
 mod limits;
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use api::internal::{self, DescribeRequest};
+use api::internal::{self, DescribeRequest, DescribeResponse, StreamRead};
 use environment::{Clock, Offload, Scheduler, join_all};
 use locks::{Mutex, watch};
 use model::{Command, EncodedCommand, NodeId, Operation, ShardId, Table, TableId, Upkeep};
@@ -24,13 +24,21 @@ use crate::tuning::Tuning;
 const ATTEMPT: Duration = Duration::from_secs(2);
 /// Two clocks agree if they differ by less than this, in milliseconds.
 const CLOCKS_AGREE_MILLIS: u64 = 60_000;
-/// For this long, the time that another node has told is not asked for again.
-const CLOCK_KNOWN: Duration = Duration::from_secs(5);
+/// For this long, what another node has told is not asked for again.
+const TOLD_LASTS: Duration = Duration::from_secs(5);
 
 /// The tables in ZooKeeper, as the node has last read them.
 pub(crate) type Tables = Arc<TableMap>;
 /// A record is shared until it changes.
 pub(crate) type TableMap = BTreeMap<TableId, Arc<Table>>;
+
+/// What a node tells about itself.
+#[derive(Clone, Copy)]
+pub(crate) struct Told {
+    wall_millis: u64,
+    /// `None` for an older release.
+    expiry_share: Option<u64>,
+}
 
 /// See the [module](self).
 pub(crate) struct Links {
@@ -42,8 +50,8 @@ pub(crate) struct Links {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) offload: Offload,
     pub(crate) scheduler: Scheduler,
-    /// The wall clocks of other nodes in milliseconds, and when they were asked.
-    pub(crate) clocks: Mutex<BTreeMap<NodeId, (u64, Instant)>>,
+    /// The last answers of other nodes, and when they were asked.
+    pub(crate) told: Mutex<BTreeMap<NodeId, (Option<Told>, Instant)>>,
     /// Held during the comparison of an index, so that the node runs one at a time.
     pub(crate) comparing: tokio::sync::Mutex<()>,
     /// A permit for each step of a backfill.
@@ -61,6 +69,20 @@ impl Links {
         self.tuning
             .change_log_bytes
             .saturating_sub(claims.load(Ordering::Relaxed))
+    }
+
+    /// The size that a change log can count on while TTL fills it and others, in bytes.
+    pub(crate) fn own_expiry_share(&self) -> u64 {
+        let claims = self.readers.board().expiry_claims.load(Ordering::Relaxed);
+        self.tuning.change_log_bytes.saturating_sub(claims)
+    }
+
+    /// The same on all nodes of a shard, because each of them may cut its log.
+    pub(super) async fn expiry_share(&self, shard: ShardId) -> u64 {
+        let nodes = self.place(shard).unwrap_or_default();
+        let told = join_all(nodes.iter().map(|&node| self.told_by(node, shard))).await;
+        let shares = told.into_iter().filter_map(|it| it?.expiry_share);
+        shares.fold(self.own_expiry_share(), u64::min)
     }
 
     /// The part of `bytes` for each of the node's change logs.
@@ -129,30 +151,62 @@ impl Links {
     /// deleted because of a time that only one clock shows.
     pub(super) async fn clocks_agree(&self, shard: ShardId, wall_millis: u64) -> bool {
         let nodes = self.place(shard).unwrap_or_default();
-        let clocks = join_all(nodes.iter().map(|&node| self.clock_of(node, shard))).await;
-        let close = |clock: &u64| clock.abs_diff(wall_millis) < CLOCKS_AGREE_MILLIS;
-        clocks.into_iter().filter(close).count() > nodes.len() / 2 || mutant!(ClocksUnasked)
+        let clocks = join_all(nodes.iter().map(|&node| self.told_by(node, shard))).await;
+        let close = |it: &Told| it.wall_millis.abs_diff(wall_millis) < CLOCKS_AGREE_MILLIS;
+        clocks.into_iter().flatten().filter(close).count() > nodes.len() / 2
+            || mutant!(ClocksUnasked)
     }
 
-    async fn clock_of(&self, node: NodeId, shard: ShardId) -> u64 {
+    /// The pages of a shard's streams that a node has served lately. `None` if it does not answer.
+    pub(super) async fn stream_reads(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+    ) -> Option<Vec<StreamRead>> {
         if node == self.node {
-            return self.clock.now().wall_millis;
+            let now_millis = self.clock.now().monotonic_millis;
+            return Some(self.readers.board().stream_reads.of(shard, now_millis));
         }
-        let known = self.clocks.lock().get(&node).copied();
-        if let Some((millis, _)) = known.filter(|(_, asked)| asked.elapsed() < CLOCK_KNOWN) {
-            return millis;
+        self.told_by(node, shard).await?;
+        let answer = self.describe(node, shard.table, Some(shard.number)).await?;
+        Some(answer.stream_reads)
+    }
+
+    async fn told_by(&self, node: NodeId, shard: ShardId) -> Option<Told> {
+        if node == self.node {
+            return Some(Told {
+                wall_millis: self.clock.now().wall_millis,
+                expiry_share: Some(self.own_expiry_share()),
+            });
         }
+        let known = self.told.lock().get(&node).copied();
+        if let Some((told, _)) = known.filter(|(_, asked)| asked.elapsed() < TOLD_LASTS) {
+            return told;
+        }
+        let answer = self.describe(node, shard.table, None).await;
+        let told = answer.map(|it| Told {
+            wall_millis: it.wall_millis,
+            expiry_share: it.expiry_share,
+        });
+        // A node that does not answer is not waited for again at once.
+        self.told.lock().insert(node, (told, Instant::now()));
+        told
+    }
+
+    async fn describe(
+        &self,
+        node: NodeId,
+        table: TableId,
+        stream_reads_of: Option<u32>,
+    ) -> Option<DescribeResponse> {
         let request = DescribeRequest {
-            table: shard.table.0,
+            table: table.0,
             totals_only: true,
+            stream_reads_of,
             ..DescribeRequest::default()
         };
         let describe = async |mut client: rpc::Client| client.describe(request).await;
-        let answer = self.pool.call(node, ATTEMPT, describe).await;
-        // A node that does not answer agrees with no time, and is not waited for again at once.
-        let millis = answer.map_or(0, |answer| answer.wall_millis);
-        self.clocks.lock().insert(node, (millis, Instant::now()));
-        millis
+        self.pool.call(node, ATTEMPT, describe).await.ok()
     }
 }
 

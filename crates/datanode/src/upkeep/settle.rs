@@ -193,6 +193,15 @@ fn with_margin(backlog: u64) -> u64 {
     backlog.saturating_mul(2).saturating_add(INDEX_MARGIN_BYTES)
 }
 
+/// The lowest size limit that a shortage can lead to.
+pub(super) fn least_limit(has_stream: bool) -> u64 {
+    if has_stream {
+        LEAST_BYTES
+    } else {
+        with_margin(0)
+    }
+}
+
 /// A time just after the oldest `count` changes, or 0.
 async fn time_after(links: &Links, reader: &ReadHandle, progress: &Progress, count: u64) -> u64 {
     let Some(before_last) = count.checked_sub(1) else {

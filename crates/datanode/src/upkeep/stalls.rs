@@ -31,6 +31,10 @@ const LONGEST_GAP: Duration = Duration::from_secs(15);
 const STALL_AFTER: Duration = Duration::from_mins(1);
 /// The same for the checks of content, which rest for minutes.
 const CONTENT_STALL_AFTER: Duration = Duration::from_mins(15);
+/// TTL's waits for readers are reported once they add up to this time.
+const REPORTED_WAIT: Duration = Duration::from_secs(2);
+/// They are over after this time without another one.
+const WAITS_END_AFTER: Duration = Duration::from_secs(5);
 
 /// A loop whose silence would read as good news.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -80,9 +84,37 @@ pub(super) struct SearchState {
     pub(super) searched_lsn: Option<u64>,
     /// When the first item that it has seen may be deleted, on the wall clock.
     pub(super) due_millis: Option<u64>,
+    waits: Option<Waits>,
+}
+
+/// A run of pauses for the readers of a change log.
+struct Waits {
+    /// Names the reader of the last pause.
+    reader: String,
+    total: Duration,
+    over_at: Instant,
 }
 
 impl SearchState {
+    /// A pause for a reader is on purpose, so it counts as a step.
+    pub(super) fn note_wait(&mut self, reader: String, pause: Duration) {
+        self.steps += 1;
+        self.waits = Some(Waits {
+            reader,
+            total: self.present_waits().map_or(pause, |it| it.total + pause),
+            over_at: Instant::now() + pause + WAITS_END_AFTER,
+        });
+    }
+
+    fn present_waits(&self) -> Option<&Waits> {
+        self.waits.as_ref().filter(|it| Instant::now() < it.over_at)
+    }
+
+    fn awaited_reader(&self) -> Option<String> {
+        let waits = self.present_waits()?;
+        (waits.total >= REPORTED_WAIT).then(|| waits.reader.clone())
+    }
+
     /// `None` if no search is due.
     fn position(&self, lsn: u64, wall_millis: u64) -> Option<u64> {
         let has_expired = self.due_millis.is_some_and(|due| due <= wall_millis);
@@ -191,7 +223,7 @@ impl Stalls {
         }
     }
 
-    /// Names an index that is far behind, and the checks that have stalled.
+    /// Names an index that is far behind, a reader that TTL waits for, and the checks that have stalled.
     pub(crate) fn troubles(&self) -> Vec<String> {
         let mut troubles = Vec::new();
         let Some(links) = self.links() else {
@@ -209,6 +241,14 @@ impl Stalls {
                 index.name
             ));
         }
+        if let Some((table, reader)) = self.awaited_reader()
+            && let Some(table) = tables.get(&table)
+        {
+            troubles.push(format!(
+                "TTL of table {} waits for {reader}: if that lasts, check it or give the change logs more space",
+                table.name
+            ));
+        }
         for check in found.checks {
             troubles.push(format!(
                 "the check of {} has stalled: restart the node if that lasts",
@@ -221,6 +261,13 @@ impl Stalls {
     /// All troubles of the node, for a reader that can't hold its replicas. `None` while it is down.
     pub(crate) fn trouble_of_node(&self) -> Option<String> {
         Some(self.links()?.readers.trouble())
+    }
+
+    fn awaited_reader(&self) -> Option<(TableId, String)> {
+        self.searches.lock().iter().find_map(|(shard, state)| {
+            let reader = state.upgrade()?.lock().awaited_reader()?;
+            Some((shard.table, reader))
+        })
     }
 
     fn links(&self) -> Option<Arc<Links>> {
@@ -340,6 +387,22 @@ mod tests {
         }
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn a_wait_for_a_reader_is_no_stall_and_is_named_while_it_lasts() {
+        let stalls = Stalls::default();
+        let shard = ShardId::new(1, 0);
+        let state = stalls.add_search(shard);
+        let pause = REPORTED_WAIT / 2;
+        for step in 1..100 {
+            state.lock().note_wait("a reader".into(), pause);
+            tokio::time::sleep(pause).await;
+            assert_eq!(stalls.search_position(shard, 5, 0), Some(step));
+            assert_eq!(stalls.awaited_reader().is_some(), step > 1);
+        }
+        tokio::time::sleep(WAITS_END_AFTER).await;
+        assert_eq!(stalls.awaited_reader(), None);
+    }
+
     #[test]
     fn a_search_is_due_after_a_write_or_an_expiry_and_without_a_task() {
         let stalls = Stalls::default();
@@ -349,6 +412,7 @@ mod tests {
             steps: 3,
             searched_lsn: Some(5),
             due_millis: Some(1000),
+            waits: None,
         };
         assert_eq!(stalls.search_position(shard, 5, 999), None);
         assert_eq!(stalls.search_position(shard, 6, 999), Some(3));

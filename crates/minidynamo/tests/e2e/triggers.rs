@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
@@ -33,7 +33,8 @@ impl Function {
             return json!({"errorType": "Error", "errorMessage": "out of stock"});
         }
         for record in event["Records"].as_array().unwrap() {
-            let item = &record["dynamodb"]["NewImage"];
+            let change = &record["dynamodb"];
+            let item = change.get("NewImage").unwrap_or(&change["OldImage"]);
             let round = item["round"]["N"].as_str().unwrap().parse().unwrap();
             let rounds = self.rounds.entry(item["id"].to_string()).or_default();
             if !rounds.contains(&round) {
@@ -74,13 +75,13 @@ async fn rest(router: &Process, method: Method, uuid: &str, body: &str) -> (u16,
     (status, response.text().await.unwrap().parse().unwrap())
 }
 
-async fn create_table(http: &Http) {
+async fn create_table(http: &Http, view: &str) {
     let table = json!({
         "TableName": "orders",
         "BillingMode": "PAY_PER_REQUEST",
         "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}],
         "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
-        "StreamSpecification": {"StreamEnabled": true, "StreamViewType": "NEW_IMAGE"},
+        "StreamSpecification": {"StreamEnabled": true, "StreamViewType": view},
         "Tags": [{"Key": "minidynamo:shards", "Value": "1"}],
     });
     let created = http.call("CreateTable", table, "").await;
@@ -143,7 +144,7 @@ async fn a_trigger_outlasts_a_failing_function_a_split_and_its_router() {
     }
     cluster.start_all().await;
     let (cli, http) = (cluster.cli(), Http::of(&cluster.routers[0]));
-    create_table(&http).await;
+    create_table(&http, "NEW_IMAGE").await;
     write_round(&http, 0).await;
 
     let create = |name| ["trigger", "create", "orders", name];
@@ -208,6 +209,62 @@ async fn a_trigger_outlasts_a_failing_function_a_split_and_its_router() {
     assert_eq!(listed.trim(), r#"{"EventSourceMappings":[]}"#);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn ttl_waits_for_a_trigger_that_reads_nothing_and_status_names_it() {
+    const ITEMS: usize = 40;
+    let mut cluster = ClusterOptions::new(2, 0).prepare().await;
+    // The node with the least space decides, whether it leads or not.
+    cluster.add_node(&["--change-log-space=1MiB"]);
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    cluster.add_router(&[&format!(
+        "--function=keep=http://{}",
+        listener.local_addr().unwrap()
+    )]);
+    let function = Arc::<Mutex<Function>>::default();
+    tokio::spawn(serve(listener, Arc::clone(&function)));
+    cluster.start_all().await;
+    let (cli, http) = (cluster.cli(), Http::of(&cluster.routers[0]));
+    create_table(&http, "OLD_IMAGE").await;
+    let past = UNIX_EPOCH.elapsed().unwrap().as_secs() - 3600;
+    for key in 0..ITEMS {
+        let item = json!({"id": {"S": key.to_string()}, "round": {"N": past.to_string()}, "v": {"S": "v".repeat(50_000)}});
+        eventually("the item is written", WITHIN, || async {
+            let answer = http
+                .call("PutItem", json!({"TableName": "orders", "Item": item}), "")
+                .await;
+            (answer == json!({})).then_some(()).ok_or(answer)
+        })
+        .await;
+    }
+    let table = http
+        .call("DescribeTable", json!({"TableName": "orders"}), "")
+        .await;
+    let request = json!({
+        "EventSourceArn": table["Table"]["LatestStreamArn"],
+        "FunctionName": "keep",
+        "StartingPosition": "LATEST",
+        "Enabled": false,
+    });
+    let (_, created) = rest(&cluster.routers[0], Method::POST, "", &request.to_string()).await;
+    let uuid = created["UUID"].as_str().unwrap();
+
+    let ttl = json!({"AttributeName": "round", "Enabled": true});
+    let request = json!({"TableName": "orders", "TimeToLiveSpecification": ttl});
+    http.call("UpdateTimeToLive", request, "").await;
+    let expected = format!("TTL of table orders waits for trigger {uuid}");
+    eventually("status names the trigger", WITHIN, || async {
+        let text = cli.ok(&["status"]).await;
+        text.contains(&expected).then_some(()).ok_or(text)
+    })
+    .await;
+    cli.ok(&["trigger", "enable", uuid]).await;
+    eventually("the function gets each item", WITHIN, || async {
+        let count = function.lock().rounds.len();
+        (count == ITEMS).then_some(()).ok_or(count)
+    })
+    .await;
+}
+
 /// Notes each call's path. Answers as SAM does after a time-out.
 async fn serve_as_sam(listener: TcpListener, paths: Arc<Mutex<Vec<String>>>) {
     let respond = service_fn(move |request: Request<Incoming>| {
@@ -246,7 +303,7 @@ async fn sam_is_called_by_logical_id_and_its_empty_answer_is_a_failure() {
         Cli::new(local.address()),
         Http(local.dynamodb_address().replace("http://", "")),
     );
-    create_table(&http).await;
+    create_table(&http, "NEW_IMAGE").await;
 
     let function = |name: &str| {
         let properties = json!({

@@ -5,6 +5,8 @@
 //! | [`Trigger`] | the router that gets a client's call | all routers |
 //! | [`State`] | the owner | all routers |
 //! | [`Positions`](super::positions::Positions) | the owner, together with the state | the next owner |
+//!
+//! Data nodes also read a trigger's UUID, table, stream and positions, so that TTL can wait for it.
 
 use std::time::Duration;
 

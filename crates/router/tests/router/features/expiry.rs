@@ -1,7 +1,111 @@
+use api::internal::DescribeResponse;
 use api::v1::PutRequest;
 
 use super::*;
 use crate::support::now_millis;
+
+/// The number of items in a wave.
+const WAVE: usize = 100;
+
+/// A wave is several times as large as this space.
+pub(super) fn little_space(tuning: &mut Tuning) {
+    tuning.change_log_bytes = 40_000;
+}
+
+impl Things {
+    /// The keys are long, because an archive keeps no old images. All are in one shard.
+    pub(super) async fn put_wave(&self) {
+        for number in 0..WAVE {
+            let mut item = item(&format!("p=wave s={number:01000}"));
+            item["t"] = json!({"N": (now_millis() / 1000 - 3600).to_string()});
+            self.call("PutItem", json!({"Item": item})).await;
+        }
+    }
+
+    pub(super) async fn enable_ttl(&self) {
+        let request = json!({"TimeToLiveSpecification": {"AttributeName": "t", "Enabled": true}});
+        self.call("UpdateTimeToLive", request).await;
+    }
+
+    pub(super) async fn is_wave_deleted(&self) -> bool {
+        let scan = json!({"FilterExpression": "attribute_exists(t)", "ConsistentRead": true});
+        self.read("Scan", scan).await.is_ok_and(|it| it.is_empty())
+    }
+
+    /// Returns the node's place among the running ones.
+    pub(super) async fn until_ttl_waits_for(&self, reader: &str) -> usize {
+        let text = format!("TTL of table {TABLE} waits for {reader}");
+        let waits = |node: &DescribeResponse| node.trouble.contains(&text);
+        let mut node = None;
+        eventually("a node names the reader", async || {
+            assert!(!self.is_wave_deleted().await, "TTL has not waited");
+            node = self
+                .cluster
+                .describe_nodes(None)
+                .await
+                .iter()
+                .position(waits);
+            node.is_some()
+        })
+        .await;
+        node.unwrap()
+    }
+
+    /// Returns the ARN of a stream that will get only the deletions.
+    async fn with_wave() -> (Self, Value) {
+        let things = Self::tuned("", json!({}), little_space).await;
+        things.put_wave().await;
+        let stream = json!({"StreamEnabled": true, "StreamViewType": "KEYS_ONLY"});
+        things
+            .call("UpdateTable", json!({"StreamSpecification": stream}))
+            .await;
+        things.until_active(TABLE).await;
+        let arn = things.describe().await["LatestStreamArn"].take();
+        (things, arn)
+    }
+}
+
+/// One thread, so that the nodes' tasks see a mutant.
+#[tokio::test]
+async fn ttl_waits_for_a_consumer_also_when_the_leader_stops() {
+    let (mut things, arn) = Things::with_wave().await;
+    // A router that has not written may read from any replica.
+    things.router = things.cluster.router().await;
+    let mut iterators = things.iterators(&arn, "LATEST").await;
+    // Only the leader learns of these reads.
+    for iterator in &iterators {
+        let request = json!({"ShardIterator": iterator, "ConsistentRead": true});
+        things.call("GetRecords", request).await;
+    }
+    things.enable_ttl().await;
+    let leader = things.until_ttl_waits_for("a consumer").await;
+    things.cluster.nodes[leader].stop().await;
+    things.until_ttl_waits_for("the consumers").await;
+    let mut count = things.records(&mut iterators, WAVE / 2).await.len();
+    things.until_ttl_waits_for("a consumer").await;
+    count += things.records(&mut iterators, WAVE - count).await.len();
+    assert_eq!(count, WAVE);
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn ttl_that_outruns_a_consumer_is_noticed() {
+    mutants::assert_noticed(
+        mutants::Mutant("ExpiryOutrunsReaders"),
+        ttl_waits_for_a_consumer_also_when_the_leader_stops,
+        "TTL has not waited",
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stream_that_nobody_reads_does_not_hold_ttl_up() {
+    let (things, _) = Things::with_wave().await;
+    things.enable_ttl().await;
+    eventually("the items are gone", async || {
+        things.is_wave_deleted().await
+    })
+    .await;
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_service_deletes_items_five_minutes_after_they_have_expired() {

@@ -1,0 +1,287 @@
+//! Holds deletions back, so that they push no unread changes out of the shard's change log.
+//!
+//! The slowest reader may lack half of the log's share, and one command adds at most an eighth. The
+//! rest is left for clients, and for the error of the estimate. A *look* finds out how many bytes
+//! still fit, and commands use up this *credit*. No reader is looked for while the log is small.
+//!
+//! | reader | its position is in |
+//! |---|---|
+//! | an archive | the shard's state |
+//! | a [trigger](super::triggers) | ZooKeeper |
+//! | any other consumer of the stream | the [recent reads](crate::upkeep::stream_reads) of all replicas |
+//!
+//! So a new leader finds the same readers. Only [the limits of the wait](super::wave) begin anew.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use environment::join_all;
+use model::{Consumer, Progress, codec};
+use shard::{Configured, ReadError};
+use tokio::time::{Instant, sleep};
+
+use super::Search;
+use super::wave::{Cursor, Reader, Wave};
+use crate::upkeep::settle::least_limit;
+use crate::upkeep::stream_reads::Reads;
+
+/// A credit lapses after this time, because clients write too, and readers come.
+const CREDIT_LASTS: Duration = Duration::from_millis(500);
+const SHORTEST_PAUSE: Duration = Duration::from_millis(20);
+const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+/// A node's reads are lost with its process. Its consumers get this long to read again.
+const RECONNECT_TIME: Duration = Duration::from_secs(15);
+/// So many unread changes are read to estimate the size of all.
+const SAMPLES: u64 = 32;
+
+struct Credit {
+    bytes: u64,
+    /// The most for one command.
+    command_bytes: u64,
+    since: Instant,
+}
+
+impl Credit {
+    fn new(bytes: u64, share: u64) -> Self {
+        Self {
+            bytes,
+            command_bytes: share / 8,
+            since: Instant::now(),
+        }
+    }
+
+    fn unlimited() -> Self {
+        Self::new(u64::MAX, u64::MAX)
+    }
+}
+
+/// A reader that lacks too much.
+struct Behind {
+    reader: Reader,
+    /// The position of the last change.
+    last: u64,
+    space_is_short: bool,
+}
+
+/// See the [module](self).
+pub(super) struct Pacer {
+    credit: Credit,
+    wave: Wave,
+    /// They stay when their replica dies.
+    reads: Reads,
+    /// When this node took over the search. `None` once it has seen the log small.
+    taken_over: Option<Instant>,
+    has_given_up: bool,
+}
+
+impl Pacer {
+    pub(super) fn new() -> Self {
+        Self {
+            credit: Credit::new(0, 0),
+            wave: Wave::default(),
+            reads: Reads::default(),
+            taken_over: Some(Instant::now()),
+            has_given_up: false,
+        }
+    }
+
+    pub(super) fn end_search(&mut self) {
+        self.wave.end_search();
+    }
+
+    /// Waits until some of these items may be deleted, and returns how many.
+    pub(super) async fn admit(
+        &mut self,
+        search: &Search<'_>,
+        items: usize,
+        bytes_each: u64,
+    ) -> usize {
+        if self.credit.bytes == 0 || self.credit.since.elapsed() >= CREDIT_LASTS {
+            self.credit = Box::pin(self.wait_for_credit(search)).await;
+        }
+        let fitting = self.credit.command_bytes / bytes_each.max(1);
+        let admitted = fitting.max(1).min(items as u64);
+        self.credit.bytes = self.credit.bytes.saturating_sub(admitted * bytes_each);
+        admitted as usize
+    }
+
+    async fn wait_for_credit(&mut self, search: &Search<'_>) -> Credit {
+        let begun = Instant::now();
+        loop {
+            let behind = match self.look(search).await {
+                Ok(credit) => return credit,
+                Err(behind) => behind,
+            };
+            let pause = (begun.elapsed() / 8).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
+            if !self
+                .wave
+                .try_wait(pause, behind.last, behind.space_is_short)
+            {
+                if !std::mem::replace(&mut self.has_given_up, true) {
+                    let (shard, reader) = (search.reader.shard(), behind.reader);
+                    tracing::warn!(%shard, %reader, "TTL has waited too long for a reader, and goes on");
+                }
+                return Credit::unlimited();
+            }
+            self.has_given_up = false;
+            search
+                .state
+                .lock()
+                .note_wait(behind.reader.to_string(), pause);
+            sleep(pause).await;
+        }
+    }
+
+    async fn look(&mut self, search: &Search<'_>) -> Result<Credit, Behind> {
+        let (links, shard) = (search.links, search.reader.shard());
+        // In this order, a command that is being applied counts at least once.
+        let under_way = search.proposed_bytes.load(Ordering::Relaxed);
+        let Some(configured) = search.reader.configured().filter(has_readers) else {
+            return Ok(Credit::unlimited());
+        };
+        let progress = &configured.progress;
+        let mut space = links.expiry_share(shard).await;
+        if progress.bytes <= space / 2 {
+            self.taken_over = None;
+        }
+        let space_is_short = links.readers.board().space_is_short.load(Ordering::Relaxed);
+        if space_is_short {
+            space = space.min(least_limit(!progress.streams.is_empty()));
+        }
+        let credit = |unread: u64| {
+            let left = (space / 2).checked_sub(unread.saturating_add(under_way))?;
+            Some(Credit::new(left, space))
+        };
+        if let Some(credit) = credit(progress.bytes) {
+            return Ok(credit);
+        }
+        let mut cursors: Vec<_> = archives(&configured).collect();
+        if !progress.streams.is_empty() {
+            cursors.extend(self.consumers(search, progress).await);
+            let mut triggers = search.shared.triggers.lock().await;
+            cursors.extend(
+                triggers
+                    .cursors(links.readers.board(), shard, progress)
+                    .await,
+            );
+        }
+        let slowest = self.wave.slowest(cursors);
+        let Some(Cursor { position, reader }) = slowest.filter(|_| !mutant!(ExpiryOutrunsReaders))
+        else {
+            return Ok(Credit::unlimited());
+        };
+        let (handle, sampled) = (search.reader.clone(), progress.clone());
+        let measure = move || {
+            let items = handle.items()?;
+            unread_bytes(&sampled, position, |after| {
+                let change = items.changes(after, 1)?.pop();
+                Ok(change.map_or(0, |(_, it)| codec::encode(&it).len() as u64))
+            })
+        };
+        links.read(measure).await.and_then(credit).ok_or(Behind {
+            reader,
+            last: progress.last,
+            space_is_short,
+        })
+    }
+
+    async fn consumers(&mut self, search: &Search<'_>, progress: &Progress) -> Vec<Cursor> {
+        let (links, shard) = (search.links, search.reader.shard());
+        let nodes = links.place(shard).unwrap_or_else(|| vec![links.node]);
+        let now_millis = links.clock.now().monotonic_millis;
+        let answers = join_all(nodes.iter().map(|&node| links.stream_reads(node, shard))).await;
+        let lacks_reads =
+            answers.contains(&None) || search.shared.started.elapsed() < RECONNECT_TIME;
+        for read in answers.into_iter().flatten().flatten() {
+            self.reads.add(read, now_millis);
+        }
+        self.reads.forget_old(now_millis);
+        // A consumer whose next record is gone must begin again anyway.
+        let positions = self.reads.positions().filter(|&it| it >= progress.trimmed);
+        let mut cursors: Vec<_> = positions
+            .map(|position| Cursor {
+                position,
+                reader: Reader::Consumer,
+            })
+            .collect();
+        if lacks_reads
+            && self
+                .taken_over
+                .is_some_and(|it| it.elapsed() < RECONNECT_TIME)
+        {
+            cursors.push(Cursor {
+                position: 0,
+                reader: Reader::UnknownConsumers,
+            });
+        }
+        cursors
+    }
+}
+
+/// Whether deletions are logged for a stream or an archive. Indexes throttle them by themselves.
+pub(in crate::upkeep) fn has_readers(configured: &Configured) -> bool {
+    configured.schema.features.stream().is_some() || archives(configured).next().is_some()
+}
+
+fn archives(configured: &Configured) -> impl Iterator<Item = Cursor> {
+    configured.consumers().filter_map(|consumer| {
+        let Consumer::Archive(id) = consumer else {
+            return None;
+        };
+        Some(Cursor {
+            position: configured.progress.feed(model::Archive::feed(id))?.settled,
+            reader: Reader::Archive,
+        })
+    })
+}
+
+/// About the size of the changes after a position. Deletions may be far larger than the log's
+/// average, and a sample may miss a few huge changes. So the higher estimate counts.
+fn unread_bytes(
+    progress: &Progress,
+    position: u64,
+    size_after: impl Fn(u64) -> Result<u64, ReadError>,
+) -> Result<u64, ReadError> {
+    if position <= progress.trimmed {
+        return Ok(progress.bytes);
+    }
+    let unread = progress.last.saturating_sub(position);
+    let samples = unread.min(SAMPLES);
+    let sizes = (0..samples).map(|it| size_after(progress.last - 1 - it * unread / samples));
+    let sum = sizes.sum::<Result<u64, _>>()?;
+    if samples == unread {
+        return Ok(sum);
+    }
+    let average = progress.bytes / (progress.last - progress.trimmed);
+    Ok(unread.saturating_mul(average.max(sum / samples)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unread_bytes_are_found_among_changes_of_very_different_sizes() {
+        let kinds: [fn(u64) -> u64; 3] = [
+            |_| 100,
+            |after| if after < 9900 { 50 } else { 100_000 },
+            |after| if after % 100 == 2 { 100_000 } else { 50 },
+        ];
+        for size in kinds {
+            let progress = Progress {
+                trimmed: 1000,
+                last: 10_000,
+                bytes: (1000..10_000).map(size).sum(),
+                ..Progress::default()
+            };
+            for position in [0, 8000, 9900, 9990, 10_000, 10_001] {
+                let exact: u64 = (position.max(1000)..10_000).map(size).sum();
+                let found = unread_bytes(&progress, position, |it| Ok(size(it))).unwrap();
+                assert!(
+                    (exact * 9 / 10..=exact * 2).contains(&found),
+                    "{position}: {found} for {exact}"
+                );
+            }
+        }
+    }
+}
