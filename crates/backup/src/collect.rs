@@ -20,7 +20,7 @@ pub const MAX_RECOVERY_DAYS: u32 = dynamodb::backup::MAX_DAYS;
 /// How long an archive's files are kept.
 #[derive(Debug, Clone, Copy)]
 pub struct Retention {
-    /// The present time. It must not be ahead of the store's clock.
+    /// The time by the [retention clock](crate::RetentionClock).
     pub now_millis: u64,
     /// The length of a day. Tests shorten it.
     pub day_millis: u64,

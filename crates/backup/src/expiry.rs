@@ -1,21 +1,40 @@
 //! Decides which scheduled backups of a table may be deleted.
 //!
-//! Only the expiry that a backup has recorded counts, never a router's present settings. And a newer
+//! Both the expiry that a backup has recorded and the present `keep` must allow it. And a newer
 //! scheduled backup must be sound. So the last one stays if backups fail, or if the table is deleted.
 
 use model::ArchiveId;
 
-use crate::{Error, Folder, Repository, Scheduled, Summaries, verify};
+use crate::{Error, Folder, Info, Repository, Scheduled, Summaries, verify};
 
-/// Takes the backups of one table, oldest first. `now_millis` must not be ahead of the store's clock.
+impl Scheduled {
+    /// The expiry of a backup of this time, if the cluster keeps its backups for `keep_millis`.
+    fn expiry_of(self, made_millis: u64, keep_millis: u64) -> Option<u64> {
+        let recorded = self.expiry_millis?;
+        if mutant!(ExpiryIgnoresKeep) {
+            return Some(recorded);
+        }
+        Some(recorded.max(made_millis.saturating_add(keep_millis)))
+    }
+}
+
+impl Info {
+    /// From when on the backup may be deleted, given the present `keep`. `None`: it stays.
+    pub fn expiry_millis(&self, keep_millis: u64) -> Option<u64> {
+        self.scheduled?.expiry_of(self.time?.millis(), keep_millis)
+    }
+}
+
+/// Takes the backups of one table, oldest first. `now_millis` comes from the retention clock.
 /// Fails if the newest complete one is damaged.
 pub async fn expired(
     repository: &Repository,
     backups: &[ArchiveId],
     summaries: &Summaries,
     now_millis: u64,
+    keep_millis: u64,
 ) -> Result<Vec<Folder>, Error> {
-    let is_over = |it: Scheduled| it.expiry_millis.is_some_and(|it| it <= now_millis);
+    let is_over = |expiry: Option<u64>| expiry.is_some_and(|it| it <= now_millis);
     let scheduled = |id: &ArchiveId| {
         Some((
             repository.folder(*id),
@@ -25,14 +44,11 @@ pub async fn expired(
     let mut older: Vec<_> = backups.iter().filter_map(scheduled).collect();
     let mut expired = Vec::new();
     for (folder, scheduled) in &older {
-        if is_over(*scheduled) {
-            let own = folder
-                .info()
-                .await
-                .ok()
-                .flatten()
-                .and_then(|it| it.scheduled);
-            if own.is_some_and(is_over) || mutant!(ExpiryByIndex) {
+        // The index lacks a backup's time, but has the start of its slot.
+        if is_over(scheduled.expiry_of(scheduled.slot_millis, keep_millis)) {
+            let info = folder.info().await.ok().flatten();
+            if is_over(info.and_then(|it| it.expiry_millis(keep_millis))) || mutant!(ExpiryByIndex)
+            {
                 expired.push(folder.clone());
             }
         }

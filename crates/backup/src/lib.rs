@@ -10,6 +10,8 @@
 //! | on demand | the old item | undoes the changes after *T*, newest first |
 //!
 //! ```text
+//! CLUSTER/retention-clock.json                      the RetentionClock of a directory
+//! CLUSTER/catalogue.json                            a Catalogue
 //! CLUSTER/TABLE/backups.json                        Summaries, as a cache
 //! CLUSTER/TABLE/ARCHIVE/archive.json                an Info
 //!                       end.json                    an End, if it was stopped or broke
@@ -29,11 +31,14 @@
 //! | [`Store`] | the interface of a directory or a bucket |
 //! | [`Repository`] | finds the archives in a store |
 //! | [`Folder`] | reads and writes the files of one archive |
+//! | [`catalogue`] | which tables and triggers a cluster has |
+//! | [`stamps`] | tells a table's backups from those of a copy of its cluster |
 //! | [`Timeline`] | the times that a continuous archive offers |
 //! | [`replay`] | the writes of a restore |
 //! | [`verify`] | checks all files of an archive |
 //! | [`collect`] | removes what is older than the recovery period |
 //! | [`expired`] | finds the scheduled backups that may be deleted |
+//! | [`RetentionClock`] | the time by which those two decide |
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 #![warn(missing_docs)]
@@ -42,8 +47,10 @@
 #[path = "../../../tools/mutants/src/site.rs"]
 mod mutant;
 
+pub mod catalogue;
 mod changes;
 mod checksum;
+mod clock;
 mod collect;
 mod copies;
 mod expiry;
@@ -54,6 +61,7 @@ mod memory;
 mod records;
 mod replay;
 mod repository;
+pub mod stamps;
 mod store;
 mod summaries;
 #[cfg(test)]
@@ -62,6 +70,7 @@ mod timeline;
 mod verify;
 
 pub use changes::{ChangeFiles, MOST_LAG};
+pub use clock::{ClockMemory, ClockReading, RetentionClock};
 pub use collect::{MAX_RECOVERY_DAYS, Retention, collect};
 pub use copies::Copies;
 pub use expiry::expired;

@@ -58,12 +58,12 @@ pub struct Info {
     pub scheduled: Option<Scheduled>,
 }
 
-/// What a scheduled backup records, so that later settings don't change its fate.
+/// What a scheduled backup records, so that later settings can't shorten its life.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Scheduled {
     /// The start of the schedule's interval for which it was made.
     pub slot_millis: u64,
-    /// From this time on it may be deleted. `None`: it stays.
+    /// It is not deleted before this time. `None`: it stays.
     pub expiry_millis: Option<u64>,
 }
 

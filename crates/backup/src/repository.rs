@@ -70,11 +70,21 @@ impl Repository {
     /// The tables that have a folder. Other files are ignored.
     pub async fn tables(&self) -> Result<Vec<(ClusterId, TableId)>, Error> {
         let mut tables = Vec::new();
-        for cluster in self.numbered::<ClusterId>("").await? {
-            let found = self.numbered::<TableId>(&cluster.to_string()).await?;
+        for cluster in self.clusters().await? {
+            let found = self.tables_of(cluster).await?;
             tables.extend(found.into_iter().map(|table| (cluster, table)));
         }
         Ok(tables)
+    }
+
+    /// The clusters that have a folder.
+    pub async fn clusters(&self) -> Result<Vec<ClusterId>, Error> {
+        self.numbered("").await
+    }
+
+    /// The tables of one cluster that have a folder.
+    pub async fn tables_of(&self, cluster: ClusterId) -> Result<Vec<TableId>, Error> {
+        self.numbered(&cluster.to_string()).await
     }
 
     /// The archives of the tables that are wanted, oldest first.
@@ -123,15 +133,18 @@ impl Repository {
     }
 
     /// The time by the store's clock. It writes a small file to find out.
-    pub async fn now_millis(&self, cluster: ClusterId) -> Result<u64, Error> {
-        let folder = format!("{cluster}/clock");
-        self.put(&format!("{folder}/now"), Bytes::from_static(b"\n"))
+    pub(crate) async fn probe(&self, cluster: ClusterId) -> Result<u64, Error> {
+        self.put(&format!("{cluster}/clock/now"), Bytes::from_static(b"\n"))
             .await?;
-        let written = self.list(&folder, "", PAGE).await?;
-        let now = written.iter().map(|entry| entry.modified_millis).min();
-        Ok(now.ok_or_else(|| {
+        Ok(self.last_probe(cluster).await?.ok_or_else(|| {
             StoreError("it does not list a file that it has confirmed".to_owned())
         })?)
+    }
+
+    /// The result of the cluster's last [probe](Self::probe). Every release makes one before a clean-up.
+    pub(crate) async fn last_probe(&self, cluster: ClusterId) -> Result<Option<u64>, Error> {
+        let written = self.list(&format!("{cluster}/clock"), "", PAGE).await?;
+        Ok(written.iter().map(|entry| entry.modified_millis).min())
     }
 
     /// The folders in a folder whose names are ids.
@@ -177,7 +190,11 @@ impl Repository {
 
     /// A file that is too large is cut, so its checksum fails.
     pub(crate) async fn get(&self, path: &str) -> Result<Option<Bytes>, Error> {
-        self.in_time(self.store.get(path, 0..MAX_FILE_BYTES)).await
+        self.get_start(path, MAX_FILE_BYTES).await
+    }
+
+    pub(crate) async fn get_start(&self, path: &str, bytes: u64) -> Result<Option<Bytes>, Error> {
+        self.in_time(self.store.get(path, 0..bytes)).await
     }
 
     pub(crate) async fn delete(&self, paths: &[String]) -> Result<(), Error> {

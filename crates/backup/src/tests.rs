@@ -13,6 +13,7 @@ use model::{ArchiveId, ClusterId, IndexWrite, Key, NodeId, Table, TableId, Times
 
 use super::*;
 
+mod clock;
 mod expiry;
 mod forks;
 mod long_histories;

@@ -86,6 +86,7 @@ impl Client {
             });
             let page = answer.await?;
             all.tables.extend(page.tables);
+            all.held_names.extend(page.held_names);
             (all.cluster_id, all.data_nodes) = (page.cluster_id, page.data_nodes);
             if !page.outdated.is_empty() {
                 all.outdated = page.outdated;
@@ -148,6 +149,29 @@ impl Client {
         self.admin(Kind::Once, |attempt| {
             let request = attempt.request(v1::AdoptBackupStoreRequest {});
             async move { attempt.cluster().adopt_backup_store(request).await }
+        })
+        .await
+    }
+
+    /// Moves the clock by which backups expire forward to a time that has really passed, in
+    /// milliseconds since the Unix epoch. Without a time, only reads the clock.
+    pub async fn advance_retention_clock(
+        &self,
+        to_millis: Option<u64>,
+    ) -> Result<v1::AdvanceRetentionClockResponse, Error> {
+        self.admin(to_millis.map_or(Kind::Read, |_| Kind::Once), |attempt| {
+            let request = attempt.request(v1::AdvanceRetentionClockRequest { to_millis });
+            async move { attempt.cluster().advance_retention_clock(request).await }
+        })
+        .await
+    }
+
+    /// Frees a name that is held for a table which ZooKeeper has lost. Destroys nothing.
+    pub async fn free_name(&self, name: &str) -> Result<v1::FreeNameResponse, Error> {
+        self.admin(Kind::Write, |attempt| {
+            let name = name.to_owned();
+            let request = attempt.request(v1::FreeNameRequest { name });
+            async move { attempt.cluster().free_name(request).await }
         })
         .await
     }

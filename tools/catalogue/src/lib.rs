@@ -477,6 +477,24 @@ catalogue! {
         needs: "writes during and after a transfer",
         caught_by: Test("datanode"),
     }
+    UnfitFollowerMustApply "unfit-follower-must-apply" {
+        mistake: "A follower that only follows must apply its old entries before it gets more.",
+        violates: "a majority that can log commits",
+        needs: "a lagging follower that can't apply, while another member is away",
+        caught_by: Test("raft"),
+    }
+    DamagedFollowerStarves "damaged-follower-starves" {
+        mistake: "A damaged follower gets no entries, like a full one.",
+        violates: "a majority that can log commits",
+        needs: "a damaged follower, while another member is away",
+        caught_by: Test("raft"),
+    }
+    IdleGroupKeepsOldPart "idle-group-keeps-old-part" {
+        mistake: "A group's log is compared with its part only after a write.",
+        violates: "the log stays within its budget",
+        needs: "new groups beside idle ones with long logs",
+        caught_by: Test("datanode"),
+    }
     FetchesUnlimited "fetches-unlimited" {
         mistake: "A follower gets old entries as fast as the leader reads them.",
         violates: "a node that returns gets only what it has missed",
@@ -517,6 +535,18 @@ catalogue! {
         violates: "what a replica acknowledged is durable",
         needs: "a bad sector in the log",
         caught_by: Ci("lost-log", "log-can-be-read"),
+    }
+    IdleGroupPinsLog "idle-group-pins-log" {
+        mistake: "Needed records leave an old segment only together with a new batch.",
+        violates: "the kept log gives way on a full disk",
+        needs: "an idle group, and a node that refuses puts",
+        caught_by: Test("storage"),
+    }
+    ReclaimIgnoresRoom "reclaim-ignores-room" {
+        mistake: "To release old segments, the log begins a new one that does not fit.",
+        violates: "a node with a full disk serves reads",
+        needs: "a long log on a completely full disk",
+        caught_by: Test("storage"),
     }
     NoRoomForMark "no-room-for-mark" {
         mistake: "A batch may fill its segment, so that no mark says that it was synced.",
@@ -1160,6 +1190,18 @@ catalogue! {
         needs: "a node that leads and whose disk fills up",
         caught_by: Test("datanode"),
     }
+    ExpiryOutrunsReaders "expiry-outruns-readers" {
+        mistake: "TTL deletes at full speed although a reader of the change log is far behind.",
+        violates: "a healthy reader gets the record of each expired item",
+        needs: "more expired items than fit into the change log, and a reader that is slower than TTL",
+        caught_by: Test("router"),
+    }
+    ExpiryWaitsForEver "expiry-waits-for-ever" {
+        mistake: "TTL waits for a slow reader without a limit.",
+        violates: "expired items are deleted",
+        needs: "a reader that advances, but stays behind for hours",
+        caught_by: Test("datanode"),
+    }
     StreamFillsDisk "stream-fills-disk" {
         mistake: "A stream keeps the old images of deleted items although the disk is nearly full.",
         violates: "deletes succeed on nearly full disks",
@@ -1542,6 +1584,24 @@ catalogue! {
         needs: "a table that is listed again and deleted, and writes to ZooKeeper that land late",
         caught_by: Test("coordination"),
     }
+    VanishedIsDeleted "vanished-is-deleted" {
+        mistake: "A router takes a table that vanishes from ZooKeeper for a deleted one.",
+        violates: "no existing table is reported missing",
+        needs: "ZooKeeper loses a table",
+        caught_by: Ci("old-backup", "never-missing"),
+    }
+    HeldNameTaken "held-name-taken" {
+        mistake: "A new table gets the name of a lost one that may return.",
+        violates: "no existing table is reported missing",
+        needs: "a creation while ZooKeeper has lost the table",
+        caught_by: Ci("old-backup", "never-missing"),
+    }
+    NodesTablesIgnored "nodes-tables-ignored" {
+        mistake: "A router ignores the tables that data nodes have and ZooKeeper lacks.",
+        violates: "no existing table is reported missing",
+        needs: "ZooKeeper loses a table while no router runs",
+        caught_by: Test("router"),
+    }
     AliveIsForgotten "alive-is-forgotten" {
         mistake: "A data node is forgotten without a look whether it is alive.",
         violates: "only nodes that are not alive are forgotten",
@@ -1840,6 +1900,18 @@ catalogue! {
         needs: "a copy of the cluster with the same backup store",
         caught_by: Ci("forks", "one-history"),
     }
+    StampIgnored "stamp-ignored" {
+        mistake: "A backup counts as a table's own if the table had one with the same number.",
+        violates: "a restore takes no backup of a copy of the cluster",
+        needs: "a copy of the cluster that begins a backup in the same second",
+        caught_by: Test("backup"),
+    }
+    LostTakenForDeleted "lost-taken-for-deleted" {
+        mistake: "The catalogue drops the tables and triggers that ZooKeeper has lost.",
+        violates: "a restore brings back all that was not deleted",
+        needs: "a ZooKeeper that has lost data",
+        caught_by: Test("backup"),
+    }
     ForkRestored "fork-restored" {
         mistake: "A restore reads on although two copies of a cluster have written the archive.",
         violates: "an archive has the history of one cluster",
@@ -1906,6 +1978,42 @@ catalogue! {
         needs: "an index that is wrong",
         caught_by: Test("backup"),
     }
+    ExpiryIgnoresKeep "expiry-ignores-keep" {
+        mistake: "A backup expires at its recorded time, although `keep` was raised.",
+        violates: "every offered time and backup can be restored",
+        needs: "a `keep` that is longer than it was",
+        caught_by: Test("backup"),
+    }
+    RetentionJumps "retention-jumps" {
+        mistake: "The retention clock of a directory follows the wall clock at once.",
+        violates: "every offered time and backup can be restored",
+        needs: "a clock that is far ahead",
+        caught_by: Test("backup"),
+    }
+    RetentionAddsRouters "retention-adds-routers" {
+        mistake: "Each router adds its running time to the stored retention clock.",
+        violates: "every offered time and backup can be restored",
+        needs: "several routers whose clocks are ahead",
+        caught_by: Test("backup"),
+    }
+    RetentionNeverGoesBack "retention-never-goes-back" {
+        mistake: "The retention clock stays ahead of the dates that new files get.",
+        violates: "every offered time and backup can be restored",
+        needs: "a date in the past that is corrected later",
+        caught_by: Test("backup"),
+    }
+    ProbeBeforeRetention "probe-before-retention" {
+        mistake: "A router overwrites the last date of an old store before it has stored the retention clock.",
+        violates: "every offered time and backup can be restored",
+        needs: "a first start with a wrong clock",
+        caught_by: Test("backup"),
+    }
+    DamagedRetentionTrustsProbe "damaged-retention-trusts-probe" {
+        mistake: "A damaged retention clock begins again at the store's last date.",
+        violates: "every offered time and backup can be restored",
+        needs: "damage while the clock is wrong",
+        caught_by: Test("backup"),
+    }
     GcTakesIdleFiles "gc-takes-idle-files" {
         mistake: "Garbage collection deletes recent change files that have no changes.",
         violates: "every offered time and backup can be restored",
@@ -1917,6 +2025,12 @@ catalogue! {
         violates: "every offered time and backup can be restored",
         needs: "clocks that are far ahead",
         caught_by: Soak("backup-clocks"),
+    }
+    GcOfLostTable "gc-of-lost-table" {
+        mistake: "Garbage collection takes a table that ZooKeeper has lost for a deleted one.",
+        violates: "every offered time and backup can be restored",
+        needs: "a table that stays away for its whole recovery period",
+        caught_by: Test("router"),
     }
     GcOfAllClusters "gc-of-all-clusters" {
         mistake: "Garbage collection also removes the archives of other clusters.",
@@ -2057,6 +2171,24 @@ catalogue! {
         mistake: "The store cuts a removed file that has another name.",
         violates: "the store changes no file outside its directory",
         needs: "a copy by hard links",
+        caught_by: Test("storage"),
+    }
+    MovedTableRemoved "moved-table-removed" {
+        mistake: "If the new list can't be written, only the first table of a move keeps its file.",
+        violates: "the list's files exist",
+        needs: "a move of several tables on a full disk, and a restart",
+        caught_by: Test("storage"),
+    }
+    TablesRemovedWithoutList "tables-removed-without-list" {
+        mistake: "Tables that nothing replaces lose their files, even if the new list can't be written.",
+        violates: "the list's files exist",
+        needs: "a drop on a full disk, and a restart",
+        caught_by: Test("storage"),
+    }
+    JournalRemovedWithoutList "journal-removed-without-list" {
+        mistake: "A flush removes its journal once its tables are written, before the list names them.",
+        violates: "persisted writes survive",
+        needs: "a flush on a full disk, and a restart",
         caught_by: Test("storage"),
     }
     TableRemovedUnderScan "table-removed-under-scan" {

@@ -410,6 +410,10 @@ pub struct ListTablesRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListTablesResponse {
+    /// The tables of this page that ZooKeeper has lost, and that may return. `tables` lacks them, so
+    /// `outdated` is set.
+    #[prost(string, repeated, tag = "40")]
+    pub held_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "1")]
     pub tables: ::prost::alloc::vec::Vec<TableSummary>,
     /// The value of `after` for the next page. Empty on the last page.
@@ -562,6 +566,22 @@ pub struct AdoptBackupStoreRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AdoptBackupStoreResponse {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AdvanceRetentionClockRequest {
+    /// A time that has really passed, in milliseconds since the Unix epoch. Without it, the call only
+    /// reads the clock.
+    #[prost(uint64, optional, tag = "1")]
+    pub to_millis: ::core::option::Option<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AdvanceRetentionClockResponse {
+    /// The retention clock after the call, in milliseconds since the Unix epoch.
+    #[prost(uint64, tag = "1")]
+    pub clock_millis: u64,
+    /// The earlier one of the clocks of the router and the store.
+    #[prost(uint64, tag = "2")]
+    pub wall_millis: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StatusRequest {}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StatusResponse {
@@ -655,6 +675,9 @@ pub struct StatusResponse {
     /// The number of access keys that RevokeKey has revoked.
     #[prost(uint32, tag = "31")]
     pub revoked_keys: u32,
+    /// The names of tables that ZooKeeper has lost, and that may return. `notices` has them too.
+    #[prost(string, repeated, tag = "40")]
+    pub held_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ZoneStatus {
@@ -1077,6 +1100,17 @@ pub struct NodeDescription {
     /// The node's replicas are moving to other nodes, and it gets no new ones.
     #[prost(bool, tag = "6")]
     pub draining: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FreeNameRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FreeNameResponse {
+    /// The lost tables for which the name was held.
+    #[prost(string, repeated, tag = "1")]
+    pub table_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ForgetNodeRequest {
@@ -3168,6 +3202,34 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("minidynamo.v1.Cluster", "AdoptBackupStore"));
             self.inner.unary(req, path, codec).await
         }
+        /// Moves the clock by which backups expire forward, but not past the clocks of the router and the
+        /// store. Fails with CONDITION_FAILED if the router can't use its store. Safe to repeat.
+        pub async fn advance_retention_clock(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AdvanceRetentionClockRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AdvanceRetentionClockResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/minidynamo.v1.Cluster/AdvanceRetentionClock",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("minidynamo.v1.Cluster", "AdvanceRetentionClock"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
         /// Lists all data nodes that are members, and forgotten ones that still have replicas in a table's
         /// placement.
         pub async fn list_nodes(
@@ -3218,6 +3280,32 @@ pub mod cluster_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("minidynamo.v1.Cluster", "ForgetNode"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Frees a name that is held for a table which ZooKeeper has lost. Destroys nothing. Fails with
+        /// CONDITION_FAILED if the name is not held. Safe to repeat.
+        pub async fn free_name(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FreeNameRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FreeNameResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/minidynamo.v1.Cluster/FreeName",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("minidynamo.v1.Cluster", "FreeName"));
             self.inner.unary(req, path, codec).await
         }
         /// Has all replicas of a data node move to other nodes, so that the node can be removed. Safe to
@@ -3544,6 +3632,15 @@ pub mod cluster_server {
             tonic::Response<super::AdoptBackupStoreResponse>,
             tonic::Status,
         >;
+        /// Moves the clock by which backups expire forward, but not past the clocks of the router and the
+        /// store. Fails with CONDITION_FAILED if the router can't use its store. Safe to repeat.
+        async fn advance_retention_clock(
+            &self,
+            request: tonic::Request<super::AdvanceRetentionClockRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AdvanceRetentionClockResponse>,
+            tonic::Status,
+        >;
         /// Lists all data nodes that are members, and forgotten ones that still have replicas in a table's
         /// placement.
         async fn list_nodes(
@@ -3560,6 +3657,15 @@ pub mod cluster_server {
             request: tonic::Request<super::ForgetNodeRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ForgetNodeResponse>,
+            tonic::Status,
+        >;
+        /// Frees a name that is held for a table which ZooKeeper has lost. Destroys nothing. Fails with
+        /// CONDITION_FAILED if the name is not held. Safe to repeat.
+        async fn free_name(
+            &self,
+            request: tonic::Request<super::FreeNameRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FreeNameResponse>,
             tonic::Status,
         >;
         /// Has all replicas of a data node move to other nodes, so that the node can be removed. Safe to
@@ -3869,6 +3975,52 @@ pub mod cluster_server {
                     };
                     Box::pin(fut)
                 }
+                "/minidynamo.v1.Cluster/AdvanceRetentionClock" => {
+                    #[allow(non_camel_case_types)]
+                    struct AdvanceRetentionClockSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::AdvanceRetentionClockRequest>
+                    for AdvanceRetentionClockSvc<T> {
+                        type Response = super::AdvanceRetentionClockResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AdvanceRetentionClockRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::advance_retention_clock(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AdvanceRetentionClockSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/minidynamo.v1.Cluster/ListNodes" => {
                     #[allow(non_camel_case_types)]
                     struct ListNodesSvc<T: Cluster>(pub Arc<T>);
@@ -3942,6 +4094,49 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ForgetNodeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/minidynamo.v1.Cluster/FreeName" => {
+                    #[allow(non_camel_case_types)]
+                    struct FreeNameSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::FreeNameRequest>
+                    for FreeNameSvc<T> {
+                        type Response = super::FreeNameResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FreeNameRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::free_name(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FreeNameSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

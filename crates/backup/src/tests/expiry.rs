@@ -40,9 +40,20 @@ async fn a_backup_expires_only_after_its_time_and_before_a_sound_one() {
     ] {
         let (repository, ids) = backups(words).await;
         let summaries = repository.summaries(TABLE, &ids).await.unwrap();
-        let found = expired(&repository, &ids, &summaries, 100).await.ok();
+        let found = expired(&repository, &ids, &summaries, 100, 90).await.ok();
         let numbers = found.map(|it| it.iter().map(|it| it.id.number).collect());
         assert_eq!(numbers, expected, "{words}");
+    }
+}
+
+#[tokio::test]
+async fn a_longer_keep_saves_a_backup_and_a_shorter_one_shortens_nothing() {
+    let (repository, ids) = backups("old lasting").await;
+    let summaries = repository.summaries(TABLE, &ids).await.unwrap();
+    // The backup is from the time 10.
+    for (now, keep, expected) in [(99, 1, 0), (100, 1, 1), (509, 500, 0), (510, 500, 1)] {
+        let found = expired(&repository, &ids, &summaries, now, keep).await;
+        assert_eq!(found.unwrap().len(), expected, "at {now} with {keep}");
     }
 }
 
@@ -57,7 +68,7 @@ async fn the_index_is_only_a_cache() {
     );
     summaries.insert(0, summaries[&4].clone());
     assert!(
-        expired(&repository, &ids, &summaries, 100)
+        expired(&repository, &ids, &summaries, 100, 90)
             .await
             .unwrap()
             .is_empty()
@@ -81,5 +92,14 @@ fn an_expiry_by_the_index_is_noticed() {
     assert!(mutants::is_noticed(
         mutants::Mutant("ExpiryByIndex"),
         the_index_is_only_a_cache
+    ));
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn an_expiry_against_the_present_keep_is_noticed() {
+    assert!(mutants::is_noticed(
+        mutants::Mutant("ExpiryIgnoresKeep"),
+        a_longer_keep_saves_a_backup_and_a_shorter_one_shortens_nothing
     ));
 }

@@ -1,15 +1,19 @@
-//! `backup create`, `list`, `delete`, `enable`, `disable`, `verify` and `adopt-store`
+//! `backup create`, `list`, `delete`, `enable`, `disable`, `verify`, `try-store`, `adopt-store` and
+//! `advance-clock`
 //!
-//! All but the last two send DynamoDB's calls for backups to a router. The cluster does the work,
+//! All but the last four send DynamoDB's calls for backups to a router. The cluster does the work,
 //! and the commands only wait for it.
 
 mod adopt_store;
+mod advance_clock;
 pub(crate) mod catalog;
 mod continuous;
 mod create;
 mod delays;
 mod delete;
+mod expired;
 mod list;
+mod try_store;
 mod verify;
 pub(super) mod wait;
 
@@ -50,8 +54,12 @@ enum Command {
     Disable(continuous::DisableArgs),
     /// Check the files of backups. Needs no cluster
     Verify(verify::Args),
+    /// Write, read, list and delete one file in a backup store. Needs no cluster
+    TryStore(try_store::Args),
     /// Accept the routers' new --backup-store, and refuse the old one
     AdoptStore,
+    /// Confirm the date after a pause, so that old backups expire on time
+    AdvanceClock(advance_clock::Args),
 }
 
 /// Runs one of the commands.
@@ -63,7 +71,9 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
         Command::Enable(args) => continuous::enable(args, context).await,
         Command::Disable(args) => continuous::disable(args, context).await,
         Command::Verify(args) => verify::run(args, context).await,
+        Command::TryStore(args) => try_store::run(args, context).await,
         Command::AdoptStore => adopt_store::run(context).await,
+        Command::AdvanceClock(args) => advance_clock::run(args, context).await,
     }
 }
 
@@ -87,7 +97,13 @@ impl Tables {
         let mut names = Vec::new();
         // Only the cluster's own list has the states, but it also has the tables of indexes.
         let listed = pages::table_names(&context.client).await?;
-        let tables = context.client.list_tables().await?.tables.into_iter();
+        let list = context.client.list_tables().await?;
+        for name in &list.held_names {
+            output::remark(&format!(
+                "warning: left out table {name}, which ZooKeeper has lost"
+            ));
+        }
+        let tables = list.tables.into_iter();
         for table in tables.filter(|it| listed.contains(&it.name)) {
             match table.state() {
                 TableState::Available => names.push(table.name),

@@ -33,6 +33,7 @@ fn on_demand_table(backups: &[&Backup]) -> String {
         Column::Text("STATUS"),
         Column::Text("TIME"),
         Column::Number("SIZE"),
+        Column::Text("EXPIRES"),
         Column::Text("CLUSTER"),
         Column::Text("ARN"),
     ]);
@@ -43,6 +44,7 @@ fn on_demand_table(backups: &[&Backup]) -> String {
             cell(backup.status.as_str()),
             or_dash(backup.time_millis.map(units::time)),
             or_dash(backup.bytes.map(units::bytes)),
+            or_dash(backup.expiry_millis.map(units::time)),
             cell(&backup.cluster),
             or_dash(backup.arn.clone()),
         ]);

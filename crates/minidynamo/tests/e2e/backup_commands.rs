@@ -262,6 +262,73 @@ async fn scheduled_backups_come_and_go_and_a_manual_one_stays() {
     assert_eq!(ok(&cli, "get two key --consistent").await, "value");
 }
 
+/// Waits until the ARNs of a table's complete backups are as wanted, and returns them.
+async fn until_backups(
+    cli: &Cli,
+    table: &str,
+    are_wanted: impl Fn(&[Value]) -> bool,
+) -> Vec<Value> {
+    eventually("the wanted backups", Duration::from_secs(60), || async {
+        let listed = lines(cli, &format!("backup list --table {table}")).await;
+        let all = listed[0]["backups"].as_array().unwrap().iter();
+        let complete = all.filter(|it| it["status"] == "available");
+        let arns: Vec<_> = complete.map(|it| it["arn"].clone()).collect();
+        are_wanted(&arns)
+            .then_some(arns)
+            .ok_or(listed[0].to_string())
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_leap_of_the_date_nothing_expires_until_an_operator_confirms_it() {
+    let directory = Directory::of_this_test();
+    let data = directory.path().join("data");
+    let store = directory.path().join("store");
+    fs::create_dir(&data).unwrap();
+    fs::create_dir(&store).unwrap();
+    let url = format!("file://{}", store.display());
+    let flags = "local -port 0 --backup-every 1s --backup-keep 1s".split(' ');
+    let places = ["-dbPath", data.to_str().unwrap(), "--backup-store", &url];
+    let mut local = Process::new(&directory, "local", flags.chain(places));
+    local.start().await;
+    let cli = Cli::new(local.address());
+    ok(&cli, "create-table one").await;
+    ok(&cli, "backup create one --name mine").await;
+    until_backups(&cli, "one", |it| it.len() > 1).await;
+    ok(&cli, "delete-table one").await;
+    local.terminate().await;
+
+    // The store looks as if release 0.5.0 had last used it in 1970.
+    let folder = store.read_dir().unwrap().next().unwrap().unwrap().path();
+    fs::remove_file(folder.join("retention-clock.json")).unwrap();
+    let probe = fs::File::open(folder.join("clock/now")).unwrap();
+    probe.set_modified(std::time::UNIX_EPOCH).unwrap();
+    local.start().await;
+    let cli = Cli::new(local.address());
+    let until_notice = async |is_wanted: bool| {
+        eventually("the notice changes", Duration::from_secs(60), || async {
+            let status = ok(&cli, "status").await;
+            let has_it = status.contains("`minidynamo backup advance-clock`");
+            (has_it == is_wanted).then_some(()).ok_or(status)
+        })
+        .await;
+    };
+    ok(&cli, "create-table two").await;
+    until_notice(true).await;
+    let kept = until_backups(&cli, "two", |it| it.len() > 2).await;
+    assert_eq!(ok(&cli, "backup delete --expired").await, "");
+
+    ok(&cli, "backup advance-clock").await;
+    until_backups(&cli, "two", |it| !it.contains(&kept[0])).await;
+    until_notice(false).await;
+    until_backups(&cli, "one", |it| it.len() == 2).await;
+    let deleted = ok(&cli, "backup delete --expired").await;
+    assert!(deleted.contains("/one/") && !deleted.contains("/two/"));
+    let left = ok(&cli, "backup list --table one").await;
+    assert!(left.contains("mine") && !left.contains("scheduled-"));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_long_history_in_a_directory_goes_on_in_subfolders() {
     let directory = Directory::of_this_test();

@@ -10,6 +10,7 @@ pub(crate) mod delete;
 pub(crate) mod delete_table;
 pub(crate) mod describe_table;
 mod dynamodb;
+mod free_name;
 pub(crate) mod get;
 mod ids;
 pub(crate) mod in_process;
@@ -209,6 +210,23 @@ impl v1::cluster_server::Cluster for Services {
     ) -> Result<Response<v1::AdoptBackupStoreResponse>, Status> {
         let (message, accepted) = self.admin(request)?;
         accepted.respond(backup_store::adopt(&self.database, message, accepted.call()).await)
+    }
+
+    async fn advance_retention_clock(
+        &self,
+        request: Request<v1::AdvanceRetentionClockRequest>,
+    ) -> Result<Response<v1::AdvanceRetentionClockResponse>, Status> {
+        let (message, accepted) = self.admin(request)?;
+        let advanced = backup_store::advance_clock(&self.database, message, accepted.call()).await;
+        accepted.respond(advanced)
+    }
+
+    async fn free_name(
+        &self,
+        request: Request<v1::FreeNameRequest>,
+    ) -> Result<Response<v1::FreeNameResponse>, Status> {
+        let (message, accepted) = self.admin(request)?;
+        accepted.respond(free_name::free_name(&self.database, message, accepted.call()).await)
     }
 
     async fn list_nodes(

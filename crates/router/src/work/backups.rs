@@ -9,6 +9,7 @@
 //! | [`on_demand`] | begins and deletes backups | the router that gets the call |
 //! | [`continuous`] | turns point-in-time restore on and off | the same |
 //! | [`catalog`], [`search`] | describe and list what the store holds | the same |
+//! | [`survey`] | finds what the restore of a whole cluster chooses from | the same |
 //! | [`restore`] | chooses a copy and a time, and creates the table | the same |
 //! | [`deletion`] | keeps `DeleteTable` from losing what a backup should hold | the same, then the table's router |
 //! | [`round`] | moves the shards' new changes to the store | any router |
@@ -16,13 +17,16 @@
 //! | [`archiver`] | runs the rounds and the [copies](copy) of one archive | the [table's router](crate::core::background::roster) |
 //! | [`load`] | fills a restored table | the table's router |
 //! | [`clean_up`] | removes old files and expired backups | the table's router |
+//! | [`retention`] | runs the clock by which those expire | every router |
 //! | [`schedule`] | gives every table its backups | one router |
+//! | [`cataloguer`] | keeps the list of tables and triggers in the store | one router |
 //! | [`mark`], [`marked_store`] | recognise the cluster's backup store, and refuse any other | both |
 //! | [`store_check`], [`write_check`] | report a router that can't use that store | every router |
 //! | [`record`], [`close`] | change a table's archives, and close its shards | both |
 
 pub(crate) mod archiver;
 pub(crate) mod catalog;
+pub(crate) mod cataloguer;
 pub(crate) mod clean_up;
 mod close;
 pub(crate) mod continuous;
@@ -35,10 +39,12 @@ mod marked_store;
 pub(crate) mod on_demand;
 mod record;
 pub(crate) mod restore;
+pub(crate) mod retention;
 mod round;
 pub(crate) mod schedule;
 pub(crate) mod search;
 pub(crate) mod store_check;
+pub(crate) mod survey;
 mod write_check;
 
 use std::sync::Arc;

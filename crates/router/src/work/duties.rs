@@ -12,10 +12,11 @@ use coordination::tree::Node;
 use crate::core::admin::Admin;
 use crate::core::background::{report, share};
 use crate::core::session::Session;
-use crate::work::backups::{clean_up, schedule};
+use crate::work::backups::{cataloguer, clean_up, retention, schedule};
+use crate::work::triggers::Triggers;
 
 /// Runs until the session has expired. Dropping it ends all tasks.
-pub(crate) async fn run(admin: &Admin, session: &Session) {
+pub(crate) async fn run(admin: &Admin, triggers: &Triggers, session: &Session) {
     let store = &*session.store;
     let mut routers = share::watch(store, &Node::Routers).await;
     let mut candidates = share::watch(store, &Node::Controller).await;
@@ -43,7 +44,9 @@ pub(crate) async fn run(admin: &Admin, session: &Session) {
             () = follow => return,
             () = Box::pin(backups::run(admin)) => {}
             () = Box::pin(clean_up::run(admin)) => {}
+            () = Box::pin(retention::run(admin)) => {}
             () = Box::pin(schedule::run(admin)) => {}
+            () = Box::pin(cataloguer::run(admin, triggers, store)) => {}
             () = Box::pin(jobs::run(admin, store, &mut jobs)) => {}
             () = Box::pin(report::submit(admin, session)) => {}
         }

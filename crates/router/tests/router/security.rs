@@ -153,9 +153,12 @@ pub fn sample(route: &str) -> (Right, Vec<u8>) {
             of!(DescribeTableRequest { name: table }).encode_to_vec(),
         ),
         "ListTables" | "Top" => (Read, Vec::new()),
-        "Status" | "Transaction" | "ListNodes" | "ListQuarantined" | "AdoptBackupStore" => {
-            (Operator, Vec::new())
-        }
+        "Status"
+        | "Transaction"
+        | "ListNodes"
+        | "ListQuarantined"
+        | "AdoptBackupStore"
+        | "AdvanceRetentionClock" => (Operator, Vec::new()),
         "ForgetNode" | "DrainNode" | "DropQuarantined" | "KeepQuarantined" => {
             (Operator, node.to_owned().encode_to_vec())
         }
@@ -168,6 +171,10 @@ pub fn sample(route: &str) -> (Right, Vec<u8>) {
                 to_node: node
             })
             .encode_to_vec(),
+        ),
+        "FreeName" => (
+            Operator,
+            of!(FreeNameRequest { name: table }).encode_to_vec(),
         ),
         "SplitShard" => (Operator, of!(SplitShardRequest { table }).encode_to_vec()),
         "RecoverShard" => (

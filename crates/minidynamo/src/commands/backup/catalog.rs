@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use client::Reason;
-use serde::Serialize;
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};
 
 use super::call;
@@ -25,6 +25,10 @@ pub(crate) struct Backup {
     pub(crate) cluster: String,
     pub(crate) arn: Option<String>,
     pub(crate) failure: Option<String>,
+    /// From when on its cluster may delete a scheduled backup.
+    pub(crate) expiry_millis: Option<u64>,
+    #[serde(skip)]
+    pub(crate) table_id: Option<String>,
 }
 
 /// The moments to which a continuous archive can be restored.
@@ -92,6 +96,8 @@ impl Backup {
             bytes: details["BackupSizeBytes"].as_u64(),
             cluster: text("ClusterId").unwrap_or_default(),
             failure: text("FailureMessage"),
+            expiry_millis: millis(&details["BackupExpiryDateTime"]).filter(|_| !continuous),
+            table_id: text("ArchivePath").and_then(|it| it.split('/').nth(1).map(str::to_owned)),
             arn,
         }
     }
@@ -105,9 +111,21 @@ impl Backup {
         })
     }
 
+    /// The members of a request that name it.
+    pub(crate) fn request(&self) -> Value {
+        json!({ "BackupArn": self.arn, "ClusterId": self.cluster })
+    }
+
     /// The ARN, or the table if there is none.
     pub(crate) fn label(&self) -> &str {
         self.arn.as_deref().unwrap_or(&self.table)
+    }
+}
+
+/// See [`Backup::of`].
+impl<'de> Deserialize<'de> for Backup {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        Ok(Self::of(&Value::deserialize(from)?))
     }
 }
 
@@ -231,7 +249,7 @@ pub(crate) async fn written(
 }
 
 /// The part of a response that describes point-in-time restore, if that is on.
-pub(super) fn recovery(response: &Value) -> Option<&Value> {
+pub(crate) fn recovery(response: &Value) -> Option<&Value> {
     let recovery = &response["ContinuousBackupsDescription"]["PointInTimeRecoveryDescription"];
     (recovery["PointInTimeRecoveryStatus"] == "ENABLED").then_some(recovery)
 }

@@ -1,8 +1,8 @@
-//! `backup delete BACKUP [--yes]`
+//! `backup delete BACKUP|--expired [--yes]`
 
 use serde_json::json;
 
-use super::{call, catalog};
+use super::{call, catalog, distinct, expired};
 use crate::commands::Context;
 use crate::commands::confirm::confirm;
 use crate::failure::Failure;
@@ -11,7 +11,11 @@ use crate::output;
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// An ARN, or a unique name. A name stands for all tables of its `backup create`
-    backup: String,
+    #[arg(required_unless_present = "expired")]
+    backup: Option<String>,
+    /// Take all expired backups of this cluster's deleted tables, also their last ones
+    #[arg(long, conflicts_with = "backup")]
+    expired: bool,
     /// Don't ask for confirmation. The command only asks on a terminal
     #[arg(long)]
     yes: bool,
@@ -19,17 +23,34 @@ pub(super) struct Args {
 
 /// Also cancels a backup that is being created, or removes a history that has ended.
 pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
-    let backups = catalog::with_name(context, &args.backup, &[]).await?;
-    let backups = catalog::named(&backups, &args.backup, &[])?;
-    let tables: Vec<_> = backups.iter().map(|it| it.table.as_str()).collect();
-    let question = format!("Delete backup {} of {}?", args.backup, tables.join(", "));
+    let (backups, what) = if let Some(name) = &args.backup {
+        let found = catalog::with_name(context, name, &[]).await?;
+        let named = catalog::named(&found, name, &[])?;
+        (
+            named.into_iter().cloned().collect(),
+            format!("backup {name}"),
+        )
+    } else {
+        (
+            expired::find(context).await?,
+            "the expired backups".to_owned(),
+        )
+    };
+    if backups.is_empty() {
+        output::remark("no deleted table has an expired backup");
+        return Ok(());
+    }
+    let tables: Vec<_> = backups.iter().map(|it| it.table.clone()).collect();
+    let question = format!("Delete {what} of {}?", distinct(&tables).join(", "));
     if !args.yes && !confirm(&question)? {
         return Err(Failure::new("not confirmed: nothing was deleted"));
     }
     for backup in &backups {
-        call(context, "DeleteBackup", &json!({ "BackupArn": backup.arn })).await?;
+        call(context, "DeleteBackup", &backup.request()).await?;
         if context.json() {
             output::print(&json!({ "arn": backup.arn, "deleted": true }).to_string())?;
+        } else if args.expired {
+            output::print(&format!("deleted {}", backup.label()))?;
         }
     }
     Ok(())

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use backup::catalogue::Catalogue;
+use bytes::Bytes;
 use locks::Mutex;
-use model::{RoundId, TableId, TableName};
-use tokio::sync::Semaphore;
+use model::{ClusterId, RoundId, TableId, TableName};
+use tokio::sync::{Notify, Semaphore};
 
 use crate::core::background::share::Share;
 
@@ -22,8 +24,15 @@ pub(crate) struct Shared {
     pub(crate) import_lists: Listings,
     /// The names of the tables in the backup store that this cluster does not have.
     pub(crate) stored_names: Mutex<BTreeMap<TableId, TableName>>,
+    /// The catalogues that were read last, each with the tag of its file.
+    pub(crate) catalogues: Mutex<BTreeMap<ClusterId, (Bytes, Arc<Catalogue>)>>,
     pub(crate) round_ids: RoundIds,
     pub(crate) mark: KnownMark,
+    pub(crate) retention_clock: backup::ClockMemory,
+    /// Notified when an operator has advanced that clock through this router.
+    pub(crate) retention_advanced: Notify,
+    /// Notified when the removal of old files should not wait for its interval.
+    pub(crate) clean_up_due: Notify,
     pub(crate) share: Share,
     /// Why this router can't use the backup store.
     pub(crate) store_trouble: Mutex<Option<String>>,
@@ -39,8 +48,12 @@ impl Default for Shared {
             call_lists: Listings(Semaphore::new(8)),
             import_lists: Listings(Semaphore::new(2)),
             stored_names: Mutex::default(),
+            catalogues: Mutex::default(),
             round_ids: RoundIds::new(),
             mark: KnownMark::default(),
+            retention_clock: backup::ClockMemory::default(),
+            retention_advanced: Notify::new(),
+            clean_up_due: Notify::new(),
             share: Share::default(),
             store_trouble: Mutex::default(),
         }

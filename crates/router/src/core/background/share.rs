@@ -167,6 +167,11 @@ pub(crate) fn of_schedule() -> Demand {
     }
 }
 
+/// One router writes the catalogue.
+pub(crate) fn of_catalogue() -> Demand {
+    of_table(TableId(0))
+}
+
 /// The policy that most of the routers with one have.
 pub(crate) fn policy(admin: &Admin) -> BackupPolicy {
     let roster = admin.shared.share.roster();
@@ -175,6 +180,23 @@ pub(crate) fn policy(admin: &Admin) -> BackupPolicy {
         .get(POLICY)
         .and_then(|it| serde_json::from_str(it).ok());
     agreed.unwrap_or(admin.options.backup_policy)
+}
+
+/// How long scheduled backups are kept at present. `None`: until somebody deletes them.
+///
+/// The longest wish of any router counts, so the first restart with a raised `keep` saves the backups.
+pub(crate) fn keep_millis(admin: &Admin) -> Option<u64> {
+    let roster = admin.shared.share.roster();
+    let routers = roster.routers.values();
+    let announced = routers.filter_map(|it| it.offer.abilities.get(POLICY));
+    let announced = announced.map(|it| serde_json::from_str(it).unwrap_or_default());
+    let own = Some(admin.options.backup_policy).filter(|it| *it != BackupPolicy::default());
+    longest_keep(announced.chain(own))
+}
+
+fn longest_keep(policies: impl Iterator<Item = BackupPolicy>) -> Option<u64> {
+    let keeps: Option<Vec<_>> = policies.map(|it| it.keep_millis).collect();
+    keeps?.into_iter().max()
 }
 
 /// An import has no table at first, so jobs have keys of their own.
@@ -337,6 +359,21 @@ pub(crate) async fn watch(store: &dyn Coordination, node: &Node) -> Watch {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_longest_keep_counts_and_none_is_for_ever() {
+        for (keeps, expected) in [
+            (&[Some(3), Some(9), Some(3)][..], Some(9)),
+            (&[Some(3), None], None),
+            (&[], None),
+        ] {
+            let policies = keeps.iter().map(|&keep_millis| BackupPolicy {
+                keep_millis,
+                ..BackupPolicy::default()
+            });
+            assert_eq!(longest_keep(policies), expected, "{keeps:?}");
+        }
+    }
 
     #[test]
     fn begun_work_is_given_up_only_after_the_store_has_long_worked_for_others_alone() {

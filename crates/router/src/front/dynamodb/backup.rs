@@ -1,11 +1,15 @@
 //! Operations on backups, and restores.
 
+mod inherit;
+mod survey;
+
 use ::dynamodb::access::Right;
 use ::dynamodb::backup::{
     self as protocol, Backup, BackupArn, CreateBackup, ListBackups, Status, UpdateContinuousBackups,
 };
 use ::dynamodb::permission::Need;
 use ::dynamodb::request::OnBackups;
+use ::dynamodb::table::inherit::Extent;
 use ::dynamodb::table::{self, Restore, RestoreSource};
 use ::dynamodb::{Error, Exception, Region, constant};
 use api::Reason;
@@ -18,7 +22,7 @@ use super::{Context, Service, job};
 use crate::core::admin::Admin;
 use crate::core::database::call::Call;
 use crate::work::backups::catalog::{self, State};
-use crate::work::backups::{self, continuous, on_demand, restore, search};
+use crate::work::backups::{self, continuous, on_demand, restore, retention, search};
 
 impl Service {
     /// The response, or an error at the deadline. `sources` are the needs that the archive must meet
@@ -36,7 +40,8 @@ impl Service {
                 OnBackups::Delete(arn) => self.delete_backup(arn, region, call).await,
                 OnBackups::Describe(arn) => {
                     let admin = self.database.admin(call, Some(&arn.table), Right::Read)?;
-                    Ok(described(self.find_backup(call, admin, &arn).await?).describe(region))
+                    let found = self.find_backup(call, admin, &arn).await?;
+                    Ok(described(admin, found).describe(region))
                 }
                 OnBackups::List(list) => self.list_backups(list, region, call).await,
                 OnBackups::DescribeRecovery(name) => {
@@ -90,10 +95,8 @@ impl Service {
             .map(|it| (it, call.caller.judged(it.as_str())));
         let tables: Vec<_> = tables.collect();
         let created = on_demand::create(admin, &tables, &name, call.deadline).await?;
-        Ok(Backup::created(
-            &created.into_iter().map(described).collect::<Vec<_>>(),
-            region,
-        ))
+        let created: Vec<_> = created.into_iter().map(|it| described(admin, it)).collect();
+        Ok(Backup::created(&created, region))
     }
 
     async fn delete_backup(
@@ -103,12 +106,15 @@ impl Service {
         call: Call<'_>,
     ) -> Result<String, Failure> {
         let admin = self.database.admin(call, Some(&arn.table), Right::Admin)?;
-        if let Some(key) = arn.key {
+        if let Some(key) = arn
+            .key
+            .filter(|_| arn.cluster.is_none_or(|it| is_own(admin, it)))
+        {
             on_demand::cancel(admin, &arn.table, key, call.deadline).await?;
         }
         let found = self.find_backup(call, admin, &arn).await?;
         on_demand::delete(admin, &found).await?;
-        let mut backup = described(found);
+        let mut backup = described(admin, found);
         backup.status = Status::Deleted;
         Ok(backup.describe(region))
     }
@@ -133,11 +139,15 @@ impl Service {
             call.caller.allows(right, Some(table.as_str()))
         };
         let until = call.deadline - call.deadline.saturating_duration_since(Instant::now()) / 2;
+        if let Some(request) = list.survey {
+            return Box::pin(self.survey(request, list.name.as_deref(), until, region, call)).await;
+        }
         let page = match search::list(admin, &list, &is_visible, Some(until)).await {
             Err(backups::Error::NoStore) => search::Page::default(),
             found => found?,
         };
-        let backups: Vec<_> = page.backups.into_iter().map(described).collect();
+        let backups = page.backups.into_iter();
+        let backups: Vec<_> = backups.map(|it| described(admin, it)).collect();
         Ok(Backup::list(&backups, page.last, region))
     }
 
@@ -183,7 +193,7 @@ impl Service {
         let target = &restore.target;
         let source = Some(restore.source_table()).filter(|_| !mutant!(RestoreSourceUnchecked));
         let admin = self.admin_of(call, source.into_iter().chain([target]))?;
-        let point = match &restore.source {
+        let mut point = match &restore.source {
             RestoreSource::Backup(arn) => {
                 restore::of_backup(
                     admin,
@@ -197,8 +207,13 @@ impl Service {
             }
         };
         self.judge_archive(call, sources, &point)?;
+        if restore.inherits == Some(Extent::All) {
+            point.take_latest_settings(admin).await?;
+            self.judge_archive(call, sources, &point)?;
+        }
         let source = point.table.table(point.archive.table);
         let (settings, features) = restore.apply(&source, point.time.millis(), region)?;
+        let settings = self.with_inherited(settings, restore, &point, call).await?;
         let begun = restore::begin(
             admin,
             &point,
@@ -244,10 +259,7 @@ impl Service {
         admin: &Admin,
         arn: &BackupArn,
     ) -> Result<catalog::Backup, Failure> {
-        let found = match arn.key {
-            Some(key) => catalog::find(admin, &arn.table, key).await?,
-            None => None,
-        };
+        let found = catalog::find(admin, arn).await?;
         let found = found.ok_or_else(|| arn.not_found())?;
         // A table of the same name in another cluster may belong to somebody else.
         if !is_own(admin, found.id.cluster) {
@@ -270,6 +282,7 @@ fn recovery(recovery: Option<continuous::Recovery>) -> String {
 }
 
 fn described(
+    admin: &Admin,
     catalog::Backup {
         id,
         mut info,
@@ -301,7 +314,7 @@ fn described(
     Backup {
         id,
         millis: search::millis(id, &info),
-        expiry_millis: info.scheduled.and_then(|it| it.expiry_millis),
+        expiry_millis: retention::expiry_millis(admin, id.cluster, &info),
         recovery_days: info.table.recovery_days,
         name: info.name,
         table: info.table.table(id.table),

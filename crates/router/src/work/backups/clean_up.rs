@@ -8,9 +8,10 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::record::{self, Kind};
-use super::{Error, catalog, on_demand, own_cluster, repository};
+use super::{Error, catalog, on_demand, own_cluster, retention};
 use crate::core::admin::Admin;
 use crate::core::background::reporter::Topic;
+use crate::core::background::shards::soon;
 use crate::core::background::share;
 
 /// A backup on demand rarely has garbage. So a collection looks at this many of each table, in turn.
@@ -22,6 +23,7 @@ type Failures = Vec<(TableId, Error)>;
 struct Pass<'a> {
     admin: &'a Admin,
     repository: Repository,
+    /// The time by the retention clock.
     now_millis: u64,
     /// What has kept garbage. `None` if the pass only deletes expired backups.
     collection: Option<&'a mut Failures>,
@@ -40,7 +42,12 @@ pub(crate) async fn run(admin: &Admin) {
         let every = share::policy(admin)
             .every_millis
             .map_or(Duration::MAX, Duration::from_millis);
-        sleep(every.min(collects_at.saturating_duration_since(Instant::now()))).await;
+        let pause = every.min(collects_at.saturating_duration_since(Instant::now()));
+        tokio::select! {
+            biased;
+            () = admin.shared.clean_up_due.notified() => collects_at = Instant::now(),
+            () = sleep(pause) => {}
+        }
         let collects = Instant::now() >= collects_at;
         kept.retain(|_| !collects);
         let visited = visit_all(admin, collects.then_some(&mut kept)).await;
@@ -66,7 +73,8 @@ pub(crate) async fn run(admin: &Admin) {
 }
 
 async fn visit_all(admin: &Admin, collection: Option<&mut Failures>) -> Result<Failures, Error> {
-    let (repository, cluster) = (repository(admin)?, own_cluster(admin)?);
+    let clock = retention::clock(admin)?;
+    let (repository, cluster) = (clock.repository.clone(), clock.cluster);
     let (mut tables, mut failures) = (repository.tables().await?, Vec::new());
     tables.retain(|&(of, table)| {
         (of == cluster || mutant!(GcOfAllClusters)) && share::owns(admin, &share::of_table(table))
@@ -74,11 +82,8 @@ async fn visit_all(admin: &Admin, collection: Option<&mut Failures>) -> Result<F
     if tables.is_empty() || !admin.directory.snapshot().complete {
         return Ok(failures);
     }
-    // All clocks of a cluster can be wrong together.
-    let mut now_millis = repository
-        .now_millis(cluster)
-        .await?
-        .min(admin.now_millis());
+    admin.directory.await_census(soon()).await?;
+    let mut now_millis = clock.tick(admin.now_millis()).await?.millis;
     if mutant!(GcByOwnClock) {
         now_millis = admin.now_millis();
     }
@@ -126,6 +131,10 @@ impl Pass<'_> {
             return;
         };
         let table = self.admin.directory.snapshot().by_id(id.table).cloned();
+        // The history of a table that ZooKeeper has lost would count as ended.
+        if table.is_none() && self.admin.directory.may_return(id.table) && !mutant!(GcOfLostTable) {
+            return;
+        }
         let archive = table.and_then(|it| it.value.features.backups.archive(id.number));
         let retention = Retention {
             now_millis: self.now_millis,
@@ -149,9 +158,14 @@ impl Pass<'_> {
             .clone()
             .in_background(&admin.options.environment.scheduler);
         let summaries = repository.summaries(table, backups).await?;
-        for folder in backup::expired(&repository, backups, &summaries, self.now_millis).await? {
-            // The cluster may have left this folder to a copy of itself meanwhile.
+        let Some(keep) = share::keep_millis(admin) else {
+            return Ok(());
+        };
+        let expired = backup::expired(&repository, backups, &summaries, self.now_millis, keep);
+        for folder in expired.await? {
+            // Meanwhile the cluster may have left this folder to a copy of itself, or raised `keep`.
             if own_cluster(admin)? == table.0
+                && share::keep_millis(admin) == Some(keep)
                 && !catalog::is_written(admin, folder.id)?
                 && on_demand::restored_to(admin, folder.id).is_none()
             {

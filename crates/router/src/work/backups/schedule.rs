@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use self::standing::{Last, Standing};
 use super::record::Kind;
-use super::{Error, continuous, on_demand, own_cluster, repository};
+use super::{Error, continuous, fork, on_demand, own_cluster, repository, retention};
 use crate::core::admin::Admin;
 use crate::core::background::backoff::Backoff;
 use crate::core::background::protection::{BackupPolicy, is_covered};
@@ -87,8 +87,15 @@ async fn back_up(admin: &Admin) {
         return;
     };
     let (mut waits, mut standings) = (admin.reports.waits(), BTreeMap::new());
+    let mut folder = None;
     loop {
         sleep(timing.check_every).await;
+        // Under a new id, no table has a backup yet.
+        if let Ok(id) = own_cluster(admin)
+            && folder.replace(id) != Some(id)
+        {
+            standings.clear();
+        }
         let entries = covered(admin);
         let tables: Vec<_> = entries.iter().map(|it| &it.value).collect();
         standings = review(admin, &tables, standings).await;
@@ -139,9 +146,7 @@ async fn review(
             );
             looks.push(async move {
                 if standing.is_outdated(version, Instant::now()) {
-                    let found = last_backup(admin, table.id)
-                        .await
-                        .map_err(|it| it.to_string());
+                    let found = last_backup(admin, table).await.map_err(|it| it.to_string());
                     standing.note(found, version, Instant::now() + timing.collect_every);
                 }
                 (table.id, standing)
@@ -152,8 +157,9 @@ async fn review(
     standings
 }
 
-async fn last_backup(admin: &Admin, table: TableId) -> Result<Option<Last>, Error> {
-    let (repository, table) = (repository(admin)?, (own_cluster(admin)?, table));
+async fn last_backup(admin: &Admin, table: &Table) -> Result<Option<Last>, Error> {
+    fork::check_backups(admin, table).await?;
+    let (repository, table) = (repository(admin)?, (own_cluster(admin)?, table.id));
     let every = admin.options.backup_policy.every_millis.unwrap_or_default();
     let recent = admin.now_millis().saturating_sub(every.saturating_mul(3));
     for first in [recent, 0] {
@@ -190,11 +196,9 @@ async fn begin(
     }
     check_level(admin).await?;
     // A clock that is behind must not shorten the backup's life.
-    let stored = repository(admin)?.now_millis(own_cluster(admin)?).await?;
     let now = admin.now_millis();
-    let expiry_millis = policy
-        .keep_millis
-        .map(|keep| now.max(stored).saturating_add(keep));
+    let latest = retention::clock(admin)?.latest_millis(now).await?;
+    let expiry_millis = policy.keep_millis.map(|keep| latest.saturating_add(keep));
     let time = utc(now).replace([':', '-'], "").replace('T', "-");
     let name = format!("scheduled-{}", time.split('.').next().unwrap_or_default());
     Ok(on_demand::create_scheduled(

@@ -12,7 +12,7 @@ use std::time::Duration;
 use backup::StoreError;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{own_cluster, repository};
+use super::retention;
 use crate::core::admin::Admin;
 
 /// How many trials fit between two rounds of an idle archive.
@@ -83,10 +83,10 @@ pub(super) async fn run(admin: &Admin, report: impl Fn()) -> Infallible {
 
 async fn try_write(admin: &Admin) {
     // A router that has not read ZooKeeper yet learns nothing about its store.
-    let (Ok(repository), Ok(cluster)) = (repository(admin), own_cluster(admin)) else {
+    let Ok(clock) = retention::clock(admin) else {
         return;
     };
-    let result = match repository.now_millis(cluster).await {
+    let result = match clock.latest_millis(admin.now_millis()).await {
         Ok(_) => Ok(()),
         Err(backup::Error::Store(error)) => Err(error.0),
         Err(error) => Err(error.to_string()),

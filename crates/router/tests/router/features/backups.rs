@@ -1,6 +1,10 @@
 //! Backups and restores, with a backup store in memory.
 
+mod catalogue;
+mod inherited;
 mod large;
+mod lost;
+mod retention;
 mod schedules;
 mod shares;
 
@@ -209,12 +213,11 @@ async fn backups_are_listed_in_pages_and_a_deleted_one_leaves_nothing() {
     }
     things.call("DeleteTable", json!({})).await;
     eventually("the files are gone", async || {
-        store
-            .list("", "")
-            .await
-            .unwrap()
-            .iter()
-            .all(|file| file.path.contains("clock") || file.path.contains("/mark-"))
+        store.list("", "").await.unwrap().iter().all(|file| {
+            ["clock", "/mark-", "catalogue.json"]
+                .iter()
+                .any(|it| file.path.contains(it))
+        })
     })
     .await;
 }
@@ -299,6 +302,27 @@ async fn a_table_is_restored_to_its_past_also_after_its_deletion() {
             .await,
         ["g=3 l=3 p=a s=a"]
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ttl_waits_for_the_store_so_that_the_history_stays_whole() {
+    let (things, store) = Things::with_store(expiry::little_space).await;
+    things.put_wave().await;
+    things.set_recovery(true).await;
+    things.next_moment().await;
+    store.refuse(Some(""));
+    things.enable_ttl().await;
+    things.until_ttl_waits_for("its backups").await;
+    let during = json!({"RestoreDateTime": now_millis() as f64 / 1000.0, "SourceTableName": TABLE, "TargetTableName": "during"});
+    store.refuse(None);
+    eventually("the items are gone", async || {
+        things.is_wave_deleted().await
+    })
+    .await;
+    things.next_moment().await;
+    // A time in a gap would be refused.
+    things.call("RestoreTableToPointInTime", during).await;
+    things.until_active("during").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

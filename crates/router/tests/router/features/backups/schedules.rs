@@ -10,13 +10,17 @@ const AGES: u64 = 1 << 42;
 impl Things {
     /// Replaces the router by one with a policy.
     async fn with_policy(self, store: Arc<dyn backup::Store>) -> Self {
+        self.with_keep(store, Some(AGES)).await
+    }
+
+    async fn with_keep(self, store: Arc<dyn backup::Store>, keep_millis: Option<u64>) -> Self {
         self.router.router.shutdown().await;
         let mut options = self.cluster.options();
         options.backup_store = Some(store);
         options.backup_policy = BackupPolicy {
             recovery_days: Some(3),
             every_millis: Some(AGES),
-            keep_millis: Some(AGES),
+            keep_millis,
         };
         options.timing.backups.round_every = Duration::from_millis(500);
         options.timing.backups.check_every = Duration::from_millis(50);
@@ -103,4 +107,32 @@ async fn a_backup_that_does_not_end_is_reported_and_does_not_keep_its_table() {
         things.listed(json!({})).await[0]["FailureMessage"] == "its table was deleted"
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_list_shows_the_expiry_by_the_present_keep_unless_the_recorded_one_is_later() {
+    let (mut things, store) = Things::with_store(|_| {}).await;
+    let day = 86_400_000;
+    for (keep, expected) in [
+        (Some(30), Some(30)),
+        (Some(365), Some(365)),
+        (None, None),
+        (Some(1), Some(30)),
+    ] {
+        things = things
+            .with_keep(store.clone(), keep.map(|it| it * day))
+            .await;
+        eventually(&format!("it stays for {expected:?} days"), async || {
+            things
+                .listed(json!({}))
+                .await
+                .first()
+                .is_some_and(|backup| {
+                    let made = backup["BackupCreationDateTime"].as_f64().unwrap();
+                    let expiry = backup["BackupExpiryDateTime"].as_f64();
+                    expiry.map(|it| ((it - made) / 86_400.0).round() as u64) == expected
+                })
+        })
+        .await;
+    }
 }

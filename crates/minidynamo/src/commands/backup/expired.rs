@@ -1,0 +1,95 @@
+//! Finds the backups for `backup delete --expired`.
+//!
+//! The cluster deletes an expired backup once a newer one is sound. A deleted table gets no newer
+//! one. A table that exists keeps its expired backups here too, because they may be its only good ones.
+
+use std::collections::BTreeSet;
+
+use api::v1::ListTablesResponse;
+use client::Reason;
+use serde_json::json;
+
+use super::call;
+use super::catalog::{self, Backup};
+use crate::commands::Context;
+use crate::failure::Failure;
+
+/// The backups of this cluster's deleted tables that have expired by the retention clock.
+pub(super) async fn find(context: &Context) -> Result<Vec<Backup>, Failure> {
+    let clock = context.client.advance_retention_clock(None).await?;
+    let cluster = context.client.backup_cluster().await?;
+    let mut backups = catalog::stored(context, &[], json!({})).await?;
+    backups.retain(|it| has_expired(it, &cluster, clock.clock_millis));
+    let names: BTreeSet<_> = backups.iter().map(|it| &it.table).collect();
+    for name in names {
+        // This fails for a table that ZooKeeper has lost, and that may return.
+        match call(context, "DescribeTable", &json!({ "TableName": name })).await {
+            Err(failure) if failure.reason != Reason::TableNotFound.as_str() => {
+                return Err(failure);
+            }
+            _ => {}
+        }
+    }
+    of_deleted_tables(backups, &context.client.list_tables().await?)
+}
+
+fn has_expired(backup: &Backup, cluster: &str, now_millis: u64) -> bool {
+    backup.cluster == cluster && backup.expiry_millis.is_some_and(|it| it <= now_millis)
+}
+
+/// Ids decide, because a new table can have the name of a deleted one.
+fn of_deleted_tables(
+    mut backups: Vec<Backup>,
+    listed: &ListTablesResponse,
+) -> Result<Vec<Backup>, Failure> {
+    if !listed.outdated.is_empty() {
+        return Err(Failure::new(format!(
+            "nothing was deleted, because the list of tables is outdated ({}): try again",
+            listed.outdated
+        )));
+    }
+    let living: BTreeSet<_> = listed.tables.iter().map(|it| &it.id).collect();
+    backups.retain(|it| it.table_id.as_ref().is_some_and(|id| !living.contains(id)));
+    Ok(backups)
+}
+
+#[cfg(test)]
+mod tests {
+    use api::v1::TableSummary;
+
+    use super::*;
+
+    #[test]
+    fn only_this_clusters_backups_expire_and_only_after_their_time() {
+        for (cluster, expiry, expected) in [
+            ("own", Some(5), true),
+            ("own", Some(6), false),
+            ("own", None, false),
+            ("lost", Some(5), false),
+        ] {
+            let details = json!({ "ClusterId": cluster, "BackupExpiryDateTime": expiry });
+            assert_eq!(
+                has_expired(&Backup::of(&details), "own", 5000),
+                expected,
+                "{details}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_table_counts_as_deleted_only_if_a_current_list_lacks_its_id() {
+        let backup = |path: &str| Backup::of(&json!({ "ArchivePath": path }));
+        let backups = ["own/living/1", "own/deleted/2", ""].map(backup).to_vec();
+        let mut listed = ListTablesResponse::default();
+        listed.tables.push(TableSummary {
+            id: "living".to_owned(),
+            ..TableSummary::default()
+        });
+        assert_eq!(
+            of_deleted_tables(backups.clone(), &listed).unwrap(),
+            backups[1..2]
+        );
+        listed.outdated = "ZooKeeper is away".to_owned();
+        assert!(of_deleted_tables(backups, &listed).is_err());
+    }
+}
