@@ -42,11 +42,11 @@ async fn the_history_of_a_table_that_may_return_outlasts_its_period() {
         let millis = days * 86_400_000;
         store_millis.store(millis, Ordering::SeqCst);
         eventually("another clean-up begins", async || {
+            assert!(date_of("archive.json").await.is_some(), "it was purged");
             date_of("clock/now").await == Some(millis)
         })
         .await;
     }
-    assert!(date_of("archive.json").await.is_some(), "it was purged");
 }
 
 #[cfg(feature = "mutants")]
