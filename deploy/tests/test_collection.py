@@ -1,7 +1,10 @@
 """The decisions of the Ansible collection, without Ansible or machines."""
 
+import shutil
 import sys
 import tomllib
+from contextlib import nullcontext
+from itertools import combinations
 from pathlib import Path
 
 import pytest
@@ -9,9 +12,13 @@ import pytest
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "ansible"))
 from plugins.filter.files import quote_variable, to_toml
 from plugins.module_utils.common import RELEASE, Refusal, can_go_back, key_digests, release_of, write
+from plugins.module_utils.store import check_kept, store_in
 from plugins.module_utils.system import parse_variables
-from plugins.plugin_utils.cluster import Cluster, Host
+from plugins.plugin_utils import doubts
+from plugins.plugin_utils.cluster import Cluster, Host, default_address
 from plugins.plugin_utils.keys import Folder
+from plugins.plugin_utils.owners import Owners
+from plugins.plugin_utils.places import Places
 
 MEMBERS = {str(number): f"10.0.0.{number}" for number in (1, 2, 3)}
 SOUND = {
@@ -27,9 +34,12 @@ SOUND = {
     "zookeeper_runs": True,
     "zookeeper_enabled": True,
     "zookeeper_has_data": True,
+    "zookeeper_epoch": 2,
+    "zookeeper_elsewhere": "",
     "members": MEMBERS,
 }
 EMPTY = {name: type(value)() for name, value in SOUND.items()}
+ERASED = {"zookeeper_has_data": False}
 OLD = {"identity": SOUND["identity"] | {"format": 4}}
 HELD = {"identity": SOUND["identity"] | {"format": 5}}
 
@@ -70,6 +80,10 @@ def cluster(*changed):
         ([server(1, None, state="dead"), server(4, EMPTY, zookeeper_id=1)], "but it runs"),
         ([member(1, EMPTY), member(2, EMPTY)], "would be new ZooKeeper members"),
         ([member(4), member(5, EMPTY)], "members 4, 5 would change"),
+        ([member(1, {"zookeeper_elsewhere": "/old"})], "has ZooKeeper's data in /old"),
+        ([member(1, zookeeper_dir="/data/../etc")], "give a plain path"),
+        ([member(1, zookeeper_dir="/var/lib/minidynamo/zk")], "overlaps"),
+        ([member(1, zookeeper_dir="/data", settings={"server": {"data_dir": "/data/db"}})], "overlaps"),
     ],
 )
 def test_a_refusal_names_its_cause(changed, cause):
@@ -80,6 +94,130 @@ def test_a_refusal_names_its_cause(changed, cause):
 @pytest.mark.parametrize("empty", [(), (1,), (4,), (1, 2, 3)])
 def test_one_member_or_all_may_be_new(empty):
     cluster(*(member(number, EMPTY) for number in empty)).check()
+
+
+ALL_ERASED = [member(number, ERASED) for number in (1, 2, 3)]
+TWO_REPLACED = [
+    *(server(number, None, state="dead") for number in (1, 2)),
+    *(server(number + 4, EMPTY, zookeeper_id=number) for number in (1, 2)),
+    member(3, {"nodes": {}}),
+]
+HALF_REJOINED = [*TWO_REPLACED, server(5, {"zookeeper_id": 1, "nodes": {}}, zookeeper_id=1)]
+
+
+@pytest.mark.parametrize(
+    ("changed", "flag", "cause"),
+    [
+        (TWO_REPLACED, "", "rejoin_zookeeper=true"),
+        (TWO_REPLACED, "start_empty", "rejoin_zookeeper=true"),
+        (TWO_REPLACED, "rejoin", None),
+        (HALF_REJOINED, "rejoin", None),
+        ([*TWO_REPLACED, server(1, {"nodes": {}})], "rejoin", "10.0.0.1 is still a ZooKeeper member"),
+        ([*TWO_REPLACED, server(1, None)], "rejoin", "10.0.0.1 did not answer"),
+        ([member(4, EMPTY), member(5, EMPTY)], "rejoin", "only replaces"),
+        ([member(1, EMPTY), member(2, EMPTY), member(3, {"identity": {}})], "", "rejoin_zookeeper=true"),
+        ([member(1, {"zookeeper_mode": "", "zookeeper_epoch": 3})], "rejoin", "may have started empty"),
+        ([member(1, {"zookeeper_mode": ""})], "", None),
+        ([member(1, EMPTY), member(2, EMPTY), member(3, ERASED)], "start_empty", "all-machines-are-lost"),
+        (ALL_ERASED, "", "empty_zookeeper=true"),
+        (ALL_ERASED, "rejoin", "no member has"),
+        (ALL_ERASED, "start_empty", None),
+        ([*ALL_ERASED, member(3, None)], "start_empty", "10.0.0.3 did not answer"),
+        ([*ALL_ERASED, server(4)], "start_empty", "only 10.0.0.4 has"),
+    ],
+)
+def test_each_repair_of_zookeeper_needs_its_own_flag(changed: list[Host], flag: str, cause: str | None) -> None:
+    with pytest.raises(Refusal, match=cause) if cause else nullcontext():
+        cluster(*changed).check(rejoin=flag == "rejoin", start_empty=flag == "start_empty")
+
+
+@pytest.mark.parametrize("size", range(3, 8))
+def test_an_empty_member_votes_only_together_with_all_survivors(size: int) -> None:
+    for lost in range(size):
+        damaged = cluster(*(member(number, ERASED if number <= lost else {}) for number in range(1, size + 1)))
+        survivors = {host.name for host in damaged.survivors}
+        majorities = list(map(set, combinations(damaged.plan()["first_voters"], size // 2 + 1)))
+        assert majorities and all(it <= survivors or it >= survivors for it in majorities)
+
+
+def test_a_store_is_new_only_if_its_place_or_its_credentials_are() -> None:
+    bucket, directory = (to_toml({"backup": {"store": url}}) for url in ("s3://a/it's", "file:///a"))
+    old = store_in(bucket, "AWS_SECRET_ACCESS_KEY=1")
+    assert old == store_in(bucket + '\nkeep = "9d"', 'AWS_SECRET_ACCESS_KEY="1"\nMINIDYNAMO_COMPATIBLE_WITH=0.5.0')
+    assert old == store_in(directory, "AWS_SECRET_ACCESS_KEY=1\nMINIDYNAMO_BACKUP_STORE=s3://a/it's")
+    assert old != store_in(bucket, "AWS_SECRET_ACCESS_KEY=2")
+    assert old != store_in(directory, "AWS_SECRET_ACCESS_KEY=1") == store_in(directory, "")
+    check_kept(None, None)
+    with pytest.raises(Refusal, match="does not merge.*drop_backup_store"):
+        check_kept(old, store_in("[server]", "AWS_SECRET_ACCESS_KEY=1"))
+
+
+def apply(inventory: Path, before: str, after: str | None, share: bool = False) -> str:
+    """A run, with the ids on the machines. Without `after` it fails. Returns the id that it offers to restore."""
+    inventory.touch()
+    owners = Owners(inventory.with_name("certs"), inventory, before)
+    owners.check(share)
+    owners.begin([])
+    return Owners(inventory.with_name("certs"), inventory, after).finish() if after else ""
+
+
+def test_a_second_inventory_gets_the_keys_only_on_request_or_if_it_has_them(tmp_path: Path) -> None:
+    apply(tmp_path / "cluster.yml", "", "a")
+    with pytest.raises(Refusal, match="cluster.yml.*share_keys"):
+        apply(tmp_path / "staging.yml", "", "b")
+    assert not apply(tmp_path / "staging.yml", "", "b", share=True)
+    assert "opens both" in Owners(tmp_path / "certs", tmp_path / "old.yml", "c").check(share=False)[0]
+    assert apply(tmp_path / "cluster.yml", "", "d") == "a"
+
+
+def test_a_lost_clusters_id_survives_a_copy_a_new_name_and_failed_runs(tmp_path: Path) -> None:
+    (tmp_path / "first").mkdir()
+    apply(tmp_path / "first/cluster.yml", "", "a")
+    assert not apply(tmp_path / "first/cluster.ini", "a", "a")
+    copy = shutil.copytree(tmp_path / "first", tmp_path / "copy")
+    inventory = (copy / "cluster.ini").rename(copy / "production.ini")
+    runs = ("", None), ("b", None), ("b", "b"), ("b", "b")
+    assert [apply(inventory, *ids) for ids in runs] == ["", "", "a", ""]
+
+
+@pytest.mark.parametrize("text", ["<<<<<<<", "3", '[{"inventory": 3}]', "[{}]"])
+def test_a_damaged_record_of_clusters_is_named(tmp_path: Path, text: str) -> None:
+    write(tmp_path / "certs/clusters.json", text)
+    with pytest.raises(Refusal, match="clusters.json is damaged"):
+        apply(tmp_path / "cluster.yml", "", "a")
+
+
+def test_new_files_stay_out_of_a_directory_that_ansible_parses(tmp_path: Path) -> None:
+    inventory = tmp_path / "production/hosts.yml"
+    by_file, by_directory = Places(inventory, [inventory]), Places(inventory, [inventory.parent])
+    inside, outside = tmp_path / "production/certs", tmp_path / "production.minidynamo/certs"
+    assert (by_file.default("certs"), by_directory.default("certs")) == (inside, outside)
+    for existing in (outside, inside):
+        existing.mkdir(parents=True)
+        assert by_file.default("certs") == by_directory.default("certs") == existing
+
+
+def test_each_cluster_keeps_its_file_of_targets(tmp_path: Path) -> None:
+    for inventory, address, name in (("a", "10.0.0.11", ""), ("b", "10.0.0.1", "-b"), ("renamed", "10.0.0.1", "-b")):
+        path = Places(tmp_path / f"{inventory}.yml", []).targets({address})
+        assert path == tmp_path / f"prometheus-targets{name}.json"
+        write(path, f'[{{"targets": ["{address}:7480"]}}]')
+
+
+def test_doubtful_inventories_get_warnings() -> None:
+    common, own = {"dynamodb": {"stream_shard_age": "4h"}}, {"server": {"cache_memory": "4GiB"}}
+    hosts = [member(1, settings=common), member(2, settings=common | own), member(3, settings=own)]
+    [warning] = doubts.different_settings(hosts)
+    assert "10.0.0.3 differ in dynamodb.stream_shard_age. Ansible does not merge" in warning
+    groups = {"minidynamo_servers": ["a"], "minidynamo_servers_1": ["a"], "minidynamo_clients": ["b"]}
+    [warning] = doubts.misspelled_groups(groups | {"minidynamo_balancer": ["c"]})
+    assert "did you mean minidynamo_balancers" in warning
+    [warning] = doubts.empty_variables([member(1, environment={"A": None, "B": 0})])
+    assert warning.startswith("A has no value")
+
+
+def test_only_an_alias_takes_the_address_of_ssh() -> None:
+    assert default_address("db1", "10.0.0.1") == default_address("10.0.0.1", "192.0.2.1") == "10.0.0.1"
 
 
 def test_a_single_machine_needs_a_backup_store():

@@ -31,12 +31,16 @@
       minidynamo.cluster.stage:
         machine: "{{ md_machine }}"
         package: "{{ md_plan.package.digest }}"
+        version: "{{ md_plan.package.version }}"
         settings: "{{ lookup('template', 'minidynamo.toml.j2') }}"
         unit: "{{ lookup('template', 'unit.conf.j2') }}"
         zoo_cfg: "{{ lookup('template', 'zoo.cfg.j2') }}"
+        zookeeper_unit: "{{ lookup('template', 'zookeeper.conf.j2') }}"
         variables: "{{ lookup('template', 'environment.j2') }}"
         key_files: "{{ md_plan.key_files | minidynamo.cluster.read_keys(md_plan.folder) }}"
         drained: "{{ inventory_hostname in md_plan.drained }}"
+        has_certificate: "{{ md_plan.has_certificate }}"
+        drop_backup_store: "{{ drop_backup_store | default(false) | bool }}"
       register: md_stage
 
     - name: Install certificates, keys and missing packages
@@ -60,6 +64,20 @@
         version: "{{ md_plan.package.version }}"
       when: inventory_hostname in md_plan.going_back
 
+    # An outage of the store must not hold up a revocation, a repair or the way back.
+    - name: Try a new backup store
+      minidynamo.cluster.step:
+        machine: "{{ md_machine }}"
+        name: try_store
+      when:
+        - md_stage.new_store or md_plan.is_new
+        - md_plan.package.is_current
+        - not unchecked_store | default(false) | bool
+
+    - name: Repair ZooKeeper
+      ansible.builtin.include_tasks: tasks/repair_zookeeper.yml
+      when: md_plan.repairs_zookeeper
+
     - name: Start new and stopped servers
       ansible.builtin.import_tasks: tasks/start.yml
       when: inventory_hostname not in md_plan.drained + md_plan.successors
@@ -79,7 +97,7 @@
         machine: "{{ md_machine }}"
         name: forget
         addresses: "{{ md_plan.dead }}"
-      when: md_plan.dead | length > 0
+      when: md_plan.dead | length > 0 and not md_plan.rejoins
       run_once: true
 
 - name: Set up the balancers
@@ -103,12 +121,25 @@
         name: update
         unless_leader: "{{ md_plan.retiring | length > 0 }}"
         allow_downtime: "{{ allow_downtime | default(false) | bool }}"
-      when: md_stage.pending | length > 0 or not md_probe.healthy
+      when: (md_stage.pending | length > 0 or not md_probe.healthy) and not md_plan.rejoins
 
 - name: Finish
   hosts: md_answering
   <<: *play
   tasks:
+    - name: Name the steps after a repair
+      ansible.builtin.debug:
+        msg: >-
+          ZooKeeper has all its members again. If `minidynamo status` names shards without a majority, see
+          docs/operating/disaster-recovery.md#two-machines-are-lost. Then run this without rejoin_zookeeper.
+      when: md_plan.rejoins and not ansible_check_mode
+      run_once: true
+
+    # The rest needs all shards. Recovering one can lose writes, so only the operator does that.
+    - name: End a repair here
+      ansible.builtin.meta: end_play
+      when: md_plan.rejoins
+
     - name: Update ZooKeeper's leader, if a moved member may have changed it
       minidynamo.cluster.step:
         machine: "{{ md_machine }}"
@@ -133,6 +164,23 @@
       minidynamo.cluster.step:
         machine: "{{ md_machine }}"
         name: verify
+      run_once: true
+      register: md_verified
+
+    - name: Note the cluster's id beside its keys
+      minidynamo.cluster.record:
+        certs: "{{ md_plan.folder }}"
+        inventory: "{{ md_plan.inventory }}"
+        cluster: "{{ md_verified.cluster | string }}"
+        address: "{{ md_plan.backends[0].address }}"
+      when: md_verified.cluster | default('') | length > 0
+      run_once: true
+      register: md_record
+
+    - name: Name the cluster that this one replaces
+      ansible.builtin.debug:
+        msg: "This is a new cluster. To bring back the old one's tables, run: {{ md_record.restore }}"
+      when: md_record.restore is defined
       run_once: true
 
     - name: Name an open upgrade

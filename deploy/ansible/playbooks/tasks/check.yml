@@ -20,6 +20,9 @@
     finish_upgrade: "{{ finish_upgrade | default(false) | bool }}"
     unchecked_way_back: "{{ unchecked_way_back | default(false) | bool }}"
     overwrite_keys: "{{ overwrite_keys | default(false) | bool }}"
+    share_keys: "{{ share_keys | default(false) | bool }}"
+    rejoin_zookeeper: "{{ rejoin_zookeeper | default(false) | bool }}"
+    empty_zookeeper: "{{ empty_zookeeper | default(false) | bool }}"
   run_once: true
   register: md_plan
 

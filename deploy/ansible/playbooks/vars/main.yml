@@ -2,10 +2,12 @@
 ansible_pipelining: true
 ansible_python_interpreter: /usr/bin/python3
 
-md_address: "{{ minidynamo_address | default(inventory_hostname) }}"
+md_ssh_host: "{{ hostvars[inventory_hostname].ansible_host | default(inventory_hostname) }}"
+md_address: "{{ minidynamo_address | default(inventory_hostname | minidynamo.cluster.default_address(md_ssh_host)) }}"
 md_role: "{{ 'dev' if groups.minidynamo_servers | length == 1 else 'server' }}"
 md_given: "{{ minidynamo_settings[md_role] | default({}) }}"
-md_store: "{{ minidynamo_settings.backup.store | default(minidynamo_environment.MINIDYNAMO_BACKUP_STORE) | default('') }}"
+md_store: "{{ minidynamo_environment.MINIDYNAMO_BACKUP_STORE | default('')
+  or minidynamo_settings.backup.store | default('') }}"
 
 # What each module must know about its machine.
 md_machine:
@@ -13,6 +15,7 @@ md_machine:
   address: "{{ md_address }}"
   role: "{{ md_role }}"
   zookeeper_id: "{{ minidynamo_zookeeper_id | default(0) }}"
+  zookeeper_dir: "{{ minidynamo_zookeeper_dir | default('/var/lib/minidynamo-zookeeper') }}"
   data_dir: "{{ md_given.data_dir | default('/var/lib/minidynamo') }}"
   data_mount: "{{ md_given.data_mount | default('') }}"
   backup_dir: "{{ md_store[7:] if md_store.startswith('file://') else '' }}"

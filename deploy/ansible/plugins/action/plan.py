@@ -9,6 +9,7 @@ from pathlib import Path
 
 from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.plugins.action import ActionBase
+from ansible.utils.display import Display
 from cryptography import x509
 
 from ..module_utils.common import (
@@ -23,8 +24,11 @@ from ..module_utils.common import (
     run,
     write,
 )
-from ..plugin_utils.cluster import Cluster, Host
-from ..plugin_utils.keys import Folder
+from ..plugin_utils import doubts
+from ..plugin_utils.cluster import Cluster, Host, default_address
+from ..plugin_utils.keys import LOST_FOLDER, Folder
+from ..plugin_utils.owners import Owners
+from ..plugin_utils.places import TARGETS, Places
 
 # `status` warns from then on.
 RENEW_BEFORE = timedelta(days=30)
@@ -33,11 +37,18 @@ PREFIX = "minidynamo_"
 CONTROL_SIZE, CONTROL_START = slice(120, 130), 132
 
 
+def warn(*warnings: str) -> None:
+    for warning in warnings:
+        Display().warning(warning)
+
+
 def hosts_of(group: str, variables: Json) -> list[Host]:
     hosts = []
     for name in variables["groups"].get(group, []):
         own = variables["hostvars"][name]
         given = {key.removeprefix(PREFIX): own[key] for key in own if key.startswith(PREFIX)}
+        if group == "minidynamo_servers" and "address" not in given:
+            given["address"] = default_address(name, own.get("ansible_host", name))
         found = own.get("md_probe", {})
         if found.get("failed") and not found.get("unreachable"):
             raise Refusal(f"{name}: {found.get('msg')}")
@@ -92,31 +103,46 @@ def hosts_to_certify(folder: Folder, cluster: Cluster, renew: bool) -> set[str]:
     expires = expiry.replace(tzinfo=timezone.utc) < datetime.now(timezone.utc) + RENEW_BEFORE
     is_whole = all((folder.cluster / name).exists() for name in ("ca.pem", "key.pem", "zoo.cfg"))
     is_whole = is_whole and pem in read(folder.cluster / "zookeeper.pem")
-    return wanted | named if renew or expires or not is_whole or wanted - named else set()
+    is_needed = renew or not is_whole or wanted - named
+    if (is_needed or expires) and not (folder.path / "ca.key").exists():
+        lack = f"the cluster needs a new certificate, but {folder.path} has no ca.key: {LOST_FOLDER}"
+        if is_needed:
+            raise Refusal(lack)
+        # The runs that replace the CA must work in the certificate's last days.
+        warn(lack)
+        return set()
+    return wanted | named if is_needed or expires else set()
 
 
-def prometheus_targets(cluster: Cluster, home: Path) -> str:
+def prometheus_targets(cluster: Cluster, places: Places, last_servers: list[str]) -> tuple[Path, str]:
+    path = places.targets({host.address for host in cluster.servers} | set(last_servers))
+    if path.name != TARGETS and not path.exists():
+        warn(f"{TARGETS} lists another cluster, so give Prometheus {path} too")
+    label = places.home.name + path.stem.removeprefix(Path(TARGETS).stem)
     targets = []
     for host in cluster.staying:
         port = str(host.section(cluster.role).get("admin_listen", ":7480")).rpartition(":")[2]
         targets.append(f"{host.address}:{port}")
-    return json.dumps([{"targets": targets, "labels": {"cluster": home.name}}], indent=2) + "\n"
+    return path, json.dumps([{"targets": targets, "labels": {"cluster": label}}], indent=2) + "\n"
 
 
-def prepare(cluster: Cluster, home: Path, flags: dict[str, bool], check_mode: bool) -> Json:
+def prepare(cluster: Cluster, places: Places, flags: dict[str, bool], check_mode: bool) -> Json:
     def path_of(variable: str, default: str) -> Path:
-        values = {str(host.given.get(variable, default)) for host in cluster.staying}
+        values = {places.home / Path(str(host.given.get(variable, default))).expanduser() for host in cluster.staying}
         if len(values) > 1:
             raise Refusal(f"the servers differ in {PREFIX}{variable}: set it once for all")
-        return home / Path(values.pop()).expanduser()
+        return values.pop()
 
-    package, folder = describe_package(path_of("package", "minidynamo.deb")), Folder(path_of("certs", "certs"))
+    package = describe_package(path_of("package", "minidynamo.deb"))
+    folder = Folder(path_of("certs", str(places.default("certs"))))
+    owners = Owners(folder.path, places.inventory, cluster.id)
     upgrade = cluster.upgrade(package["version"], flags["finish_upgrade"], flags["unchecked_way_back"])
     for host in cluster.answering:
         check_authority(folder, host)
         folder.check(host, flags["overwrite_keys"])
+    warn(*owners.check(flags["share_keys"]))
     hosts = hosts_to_certify(folder, cluster, flags["renew"])
-    targets = home / "prometheus-targets.json", prometheus_targets(cluster, home)
+    targets = prometheus_targets(cluster, places, owners.own.servers)
     changed = bool(hosts) or differs(*targets)
     if not check_mode:
         folder.path.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -125,10 +151,15 @@ def prepare(cluster: Cluster, home: Path, flags: dict[str, bool], check_mode: bo
             run("minidynamo", "certs", "create", folder.path, "--hosts", ",".join(sorted(hosts)))
             folder.record()
         write(*targets)
+        owners.begin([host.address for host in cluster.staying])
     return upgrade | {
         "changed": changed,
         "package": package,
         "folder": str(folder.cluster),
+        "inventory": str(places.inventory),
+        "has_certificate": not (check_mode and hosts),
+        "rejoins": flags["rejoin_zookeeper"],
+        "repairs_zookeeper": flags["rejoin_zookeeper"] or (bool(cluster.id) and len(cluster.empty_members) > 1),
         "key_files": folder.wanted(),
         "zookeeper_tls": re.findall(r"(?m)^\w.*", read(folder.cluster / "zoo.cfg")),
     }
@@ -144,11 +175,15 @@ class ActionModule(ActionBase):  # type: ignore[misc]
             if set(variables["groups"]["minidynamo_servers"]) - set(variables["ansible_play_hosts_all"]):
                 raise Refusal("a run must check all servers: leave out --limit")
             cluster = Cluster(hosts_of("minidynamo_servers", variables), hosts_of("minidynamo_balancers", variables))
-            cluster.check()
-            if flags["apply"]:
-                home = Path(str(variables["inventory_dir"]))
-                return cluster.plan() | prepare(cluster, home, flags, self._task.check_mode)
-            cluster.check_restart()
-            return cluster.plan()
+            if not flags["apply"]:
+                cluster.check()
+                cluster.check_restart()
+                return cluster.plan()
+            cluster.check(flags["rejoin_zookeeper"], flags["empty_zookeeper"])
+            warn(*doubts.misspelled_groups(variables["groups"]))
+            warn(*doubts.different_settings(cluster.staying), *doubts.empty_variables(cluster.staying))
+            sources = [Path(str(it)) for it in variables["ansible_inventory_sources"]]
+            places = Places(Path(str(variables["inventory_file"])), sources)
+            return cluster.plan() | prepare(cluster, places, flags, self._task.check_mode)
         except (Refusal, OSError) as error:
             return {"failed": True, "msg": str(error)}

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from ..module_utils.common import Json, Refusal, digest
+from ..plugin_utils.cluster import default_address
 
 
 def to_toml(table: Mapping[str, Any], path: tuple[str, ...] = ()) -> str:
@@ -44,4 +45,4 @@ def read_keys(digests: Mapping[str, str], folder: str) -> dict[str, str | None]:
 
 class FilterModule:
     def filters(self) -> Json:
-        return {"to_toml": to_toml, "quote_variable": quote_variable, "read_keys": read_keys}
+        return {it.__name__: it for it in (to_toml, quote_variable, read_keys, default_address)}

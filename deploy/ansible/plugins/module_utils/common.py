@@ -2,6 +2,7 @@
 
 import hashlib
 import os
+import pwd
 import re
 import shutil
 import subprocess
@@ -15,6 +16,8 @@ FORMATS: dict[tuple[int, ...], int] = {(0, 4): 4, (0, 5): 5, (0, 6): 6}
 RELEASE = max(FORMATS)
 # From this release on, there are `ok-to-stop`, `--check-config`, `Type=notify`, revocations and checks of content.
 FIRST_WITH_CHECKS = (0, 5)
+RECOVERY = "docs/operating/disaster-recovery.md"
+NO_MERGE = "Ansible does not merge dictionaries: that of a host or a group replaces the whole one of `all`."
 
 
 class Refusal(Exception):
@@ -80,15 +83,30 @@ def write(path: Path, content: str | bytes, mode: int = 0o644, group: str | None
     return True
 
 
-def run(*command: str | Path, variables: dict[str, str] | None = None, check: bool = True) -> str:
-    """Returns a command's output. A key or a router in the caller's environment does not reach the command."""
+def run(
+    *command: str | Path,
+    variables: dict[str, str] | None = None,
+    check: bool = True,
+    with_stderr: bool = False,
+    user: str | None = None,
+    folder: Path | None = None,
+) -> str:
+    """Returns a command's output. A key or a router in the caller's environment does not reach the command.
+
+    With `user`, none of the caller's variables do.
+    """
     environment = {name: value for name, value in os.environ.items() if not name.startswith("MINIDYNAMO_")}
+    options: Json = {"stdin": subprocess.DEVNULL, "capture_output": True, "cwd": folder}
+    if user:
+        group = pwd.getpwnam(user).pw_gid
+        options |= {"user": user, "group": group, "extra_groups": os.getgrouplist(user, group)}
+        environment = {}
     environment |= {"LC_ALL": "C.UTF-8", **(variables or {})}
     try:
-        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, encoding="utf-8", env=environment)
+        done: subprocess.CompletedProcess[str] = subprocess.run(command, encoding="utf-8", env=environment, **options)
     except OSError as error:
         raise Refusal(f"can't run {command[0]}: {error.strerror}") from None
     if check and done.returncode != 0:
         output = (done.stderr or done.stdout).strip()[-2000:]
         raise CommandFailure(f"{Path(command[0]).name} {command[1]}: {output}", done.returncode)
-    return done.stdout
+    return done.stdout + done.stderr if with_stderr else done.stdout

@@ -11,6 +11,7 @@ import fcntl
 import http.client
 import json
 import os
+import re
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -18,6 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from ansible.module_utils.basic import AnsibleModule
+from ansible.module_utils.common.warnings import warn
 
 from .common import CommandFailure, Json, Refusal, read, run, write
 from .system import BINARY, ETC, HOME, SETTINGS, TOOL, parse_settings
@@ -28,6 +30,8 @@ HOLDING = HOME / "holding"
 RELEASE_TIMEOUT = 30
 # An exit code of `ok-to-stop --release`.
 HELD_BY_ANOTHER = 4
+# An exit code of all commands.
+UNAVAILABLE = 5
 
 
 @contextmanager
@@ -44,6 +48,7 @@ class Machine:
     address: str
     role: str
     zookeeper_id: int
+    zookeeper_dir: str
     data_dir: str
     data_mount: str
     backup_dir: str
@@ -74,10 +79,17 @@ class Machine:
                 raise Refusal(f"waited {seconds} s for {what}: {reason}")
             time.sleep(0.5)
 
-    def ask(self, *words: str) -> str:
+    def ask(self, *words: str, with_stderr: bool = False) -> str:
         """Runs a command of minidynamo with an operator's key."""
         routers = ",".join(f"https://{address}:7400" for address in self.routers)
-        return run(TOOL if TOOL.exists() else BINARY, *words, "--certs", ETC, "--router", routers)
+        tool = TOOL if TOOL.exists() else BINARY
+        try:
+            return run(tool, *words, "--certs", ETC, "--router", routers, with_stderr=with_stderr)
+        except CommandFailure as failure:
+            # A frozen router uses up a command's whole time, so the next attempt begins with another.
+            if failure.code == UNAVAILABLE:
+                self.routers = self.routers[1:] + self.routers[:1]
+            raise
 
     def nodes(self) -> list[Json]:
         nodes = json.loads(self.ask("list-nodes", "--output", "json"))["nodes"]
@@ -91,7 +103,12 @@ class Machine:
             return
         HOLDING.touch()
         question = ("ok-to-stop", self.address, "--hold", "30m", "--owner", f"ansible@{self.address}")
-        self.until("the permission to stop", lambda: self.ask(*question))
+
+        def attempt() -> None:
+            for warning in re.findall(r"(?m)^warning: (.*)", self.ask(*question, with_stderr=True)):
+                warn(f"ok-to-stop {self.address}: {warning}")
+
+        self.until("the permission to stop", attempt)
 
     def release(self) -> None:
         """Retries while ZooKeeper elects a leader. If that takes too long, the next run releases the hold."""

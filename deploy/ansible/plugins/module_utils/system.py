@@ -9,7 +9,7 @@ import ssl
 from datetime import datetime, timezone
 from pathlib import Path
 
-from .common import FIRST_WITH_CHECKS, Refusal, read, release_of, run
+from .common import FIRST_WITH_CHECKS, RECOVERY, Refusal, read, release_of, run
 
 BINARY = Path("/usr/bin/minidynamo")
 ETC = Path("/etc/minidynamo")
@@ -18,10 +18,13 @@ VARIABLES = ETC / "environment"
 ZOO_CFG = ETC / "zookeeper/zoo.cfg"
 UNIT = Path("/etc/systemd/system/minidynamo.service.d/ansible.conf")
 ZOOKEEPER_DATA = Path("/var/lib/minidynamo-zookeeper")
+# Only a member with another directory needs it.
+ZOOKEEPER_UNIT = Path("/etc/systemd/system/minidynamo-zookeeper.service.d/ansible-directory.conf")
 
 # Only root can enter this folder.
 HOME = Path("/var/lib/minidynamo-ansible")
 PACKAGE, UNPACKED = HOME / "package.deb", HOME / "package"
+NEW_BINARY = UNPACKED / "usr/bin/minidynamo"
 UNPACKED_DIGEST = HOME / "package.sha256"
 # New files wait here until the machine may stop. So a crash before that starts the server with the old ones.
 STAGED = HOME / "staged"
@@ -106,8 +109,8 @@ def parse_settings(toml: str) -> dict[str, str]:
     for line in toml.splitlines():
         if header := re.match(r"\s*\[([^]]+)]", line):
             section = header[1]
-        elif setting := re.match(r"""\s*(\w+)\s*=\s*["']?([^"']*)""", line):
-            settings[f"{section}.{setting[1]}"] = setting[2]
+        elif setting := re.match(r"""\s*(\w+)\s*=\s*(?:"([^"]*)|'?([^']*))""", line):
+            settings[f"{section}.{setting[1]}"] = setting[2] or setting[3] or ""
     return settings
 
 
@@ -116,18 +119,26 @@ def parse_variables(text: str) -> dict[str, str]:
     return {name: " ".join(shlex.split(value)) if value.startswith(("'", '"')) else value for name, value in lines}
 
 
-def check_settings(binary: Path, role: str, settings: Path, variables: Path, certs: Path) -> None:
+def check_settings(binary: Path, role: str, settings: Path, variables: Path, certs: Path, fully: bool = True) -> None:
     # Release 0.4.0 can only parse them.
-    flag = "--check-config" if has_checks(binary) else "--print-config"
+    flag = "--check-config" if fully and has_checks(binary) else "--print-config"
     try:
         run(binary, role, "--config", settings, "--certs", certs, flag, variables=parse_variables(read(variables)))
     except Refusal as refusal:
         raise Refusal(f"the server would not start with these settings and keys: {refusal}") from None
 
 
-def zookeeper_has_data() -> bool:
-    """A member that has never joined a majority has epoch 0."""
-    return read(ZOOKEEPER_DATA / "version-2/currentEpoch").strip() not in ("", "0")
+def zookeeper_epoch(folder: str) -> int:
+    """Rises with each election. A member that has never joined a majority has epoch 0."""
+    path = Path(folder, "version-2/currentEpoch")
+    try:
+        return int(read(path).strip() or 0)
+    except ValueError:
+        raise Refusal(f"{path} is damaged: see {RECOVERY}#zookeepers-data-is-lost") from None
+
+
+def zookeeper_has_data(folder: str) -> bool:
+    return zookeeper_epoch(folder) > 0
 
 
 def zookeeper_mode() -> str:

@@ -4,11 +4,12 @@ import os
 import re
 import time
 from contextlib import suppress
+from pathlib import Path
 
 from ..module_utils import system
 from ..module_utils.common import Json, Refusal, digest, files_below, key_digests, read, run
 from ..module_utils.machine import Machine, identity_in, serve
-from ..module_utils.system import ETC, SERVER, ZOOKEEPER, ZOOKEEPER_DATA
+from ..module_utils.system import ETC, SERVER, ZOOKEEPER
 
 MAX_CLOCK_ERROR = 60
 
@@ -19,6 +20,14 @@ def claim(machine: Machine, given: Json) -> None:
         raise Refusal(f"this machine's clock and your computer's differ by {error:.0f} s: correct the wrong one")
     if not given["check_mode"]:
         machine.claim()
+
+
+def find_zookeeper_dir(machine: Machine) -> str:
+    """A member must not count as empty because the inventory names another directory."""
+    for used in re.findall(r"(?m)^dataDir=(\S+)", read(system.ZOO_CFG)):
+        if system.zookeeper_has_data(used) and os.path.realpath(used) != os.path.realpath(machine.zookeeper_dir):
+            return str(used)
+    return machine.zookeeper_dir
 
 
 def probe(machine: Machine, given: Json) -> Json:
@@ -32,6 +41,7 @@ def probe(machine: Machine, given: Json) -> Json:
             nodes = machine.nodes()
         if not given["check_mode"]:
             machine.release()
+    zookeeper_dir = find_zookeeper_dir(machine)
     files = files_below(ETC)
     files.pop(system.VARIABLES.name, None)
     return {
@@ -47,8 +57,10 @@ def probe(machine: Machine, given: Json) -> Json:
         "zookeeper_runs": ZOOKEEPER.runs(),
         "zookeeper_enabled": ZOOKEEPER.is_enabled(),
         "zookeeper_mode": mode,
-        "zookeeper_id": int(read(ZOOKEEPER_DATA / "myid").strip() or 0),
-        "zookeeper_has_data": system.zookeeper_has_data(),
+        "zookeeper_id": int(read(Path(zookeeper_dir, "myid")).strip() or 0),
+        "zookeeper_has_data": system.zookeeper_has_data(zookeeper_dir),
+        "zookeeper_epoch": system.zookeeper_epoch(zookeeper_dir),
+        "zookeeper_elsewhere": "" if Path(zookeeper_dir) == Path(machine.zookeeper_dir) else zookeeper_dir,
         "members": dict(re.findall(r"(?m)^server\.(\d+)=([^:]+):", read(system.ZOO_CFG))),
         "ca": read(ETC / "ca.pem"),
         "files": {name: digest(content) for name, content in files.items()},

@@ -6,13 +6,26 @@ import json
 import os
 import re
 import shutil
+import tempfile
+from pathlib import Path
 
-from ..module_utils import system
-from ..module_utils.common import Json, Refusal, differs, digest, read, run, write
+from ansible.module_utils.common.warnings import warn
+
+from ..module_utils import store, system
+from ..module_utils.common import Json, Refusal, differs, digest, read, release_of, run, write
 from ..module_utils.machine import Machine, identity_in, serve
-from ..module_utils.system import ETC, SERVER, SETTINGS, STAGED, UNIT, UNPACKED, VARIABLES, ZOO_CFG, ZOOKEEPER
-
-NEW_BINARY = UNPACKED / "usr/bin/minidynamo"
+from ..module_utils.system import (
+    ETC,
+    NEW_BINARY,
+    SERVER,
+    SETTINGS,
+    STAGED,
+    UNIT,
+    UNPACKED,
+    VARIABLES,
+    ZOO_CFG,
+    ZOOKEEPER,
+)
 
 
 def check_adoption(settings: str, variables: str) -> None:
@@ -41,14 +54,37 @@ def unpack(wanted: str) -> None:
     write(system.UNPACKED_DIGEST, wanted)
 
 
-def check(machine: Machine, settings: str, keys: dict[str, bytes]) -> None:
+def check(machine: Machine, given: Json, keys: dict[str, bytes], binary: Path, folder: Path) -> None:
+    settings = given["settings"]
     for name, content in keys.items():
-        write(STAGED / "keys" / name, content, 0o600)
+        write(folder / "keys" / name, content, 0o600)
         # A setting may name a file that arrives with the keys.
-        settings = settings.replace(f'"{ETC / name}"', f'"{STAGED / "keys" / name}"')
-    trial = STAGED / "minidynamo_settings"
+        settings = settings.replace(f'"{ETC / name}"', f'"{folder / "keys" / name}"')
+    trial, variables = folder / "minidynamo_settings", folder / VARIABLES.name
     write(trial, settings)
-    system.check_settings(NEW_BINARY, machine.role, trial, STAGED / VARIABLES.name, STAGED / "keys")
+    write(variables, given["variables"], 0o600)
+    system.check_settings(binary, machine.role, trial, variables, folder / "keys", fully=given["has_certificate"])
+
+
+def check_in_preview(machine: Machine, given: Json, keys: dict[str, bytes]) -> None:
+    """`--check` copies no package, and another release has other settings."""
+    binary = NEW_BINARY if read(system.UNPACKED_DIGEST) == given["package"] else system.BINARY
+    if system.release_of_binary(binary) != release_of(given["version"]):
+        warn(f"only a real run checks the settings of a machine that lacks release {given['version']}")
+        return
+    with tempfile.TemporaryDirectory() as folder:
+        check(machine, given, keys, binary, Path(folder))
+
+
+def compare_stores(machine: Machine, given: Json) -> bool:
+    """Returns whether a server with data gets another backup store, or other credentials."""
+    if given["drained"] or not identity_in(machine.data_dir):
+        return False
+    old = store.store_in(read(SETTINGS), read(VARIABLES))
+    new = store.store_in(given["settings"], given["variables"])
+    if not given["drop_backup_store"]:
+        store.check_kept(old, new)
+    return new != old
 
 
 def lines_without_secrets(text: str) -> list[str]:
@@ -60,20 +96,27 @@ def stage(machine: Machine, given: Json) -> Json:
     files = {SETTINGS: given["settings"], UNIT: given["unit"], VARIABLES: given["variables"]}
     if machine.zookeeper_id:
         files[ZOO_CFG] = given["zoo_cfg"]
+        if Path(machine.zookeeper_dir) != system.ZOOKEEPER_DATA or system.ZOOKEEPER_UNIT.exists():
+            files[system.ZOOKEEPER_UNIT] = given["zookeeper_unit"]
+        if not (parent := Path(machine.zookeeper_dir).parent).is_dir():
+            raise Refusal(f"minidynamo_zookeeper_dir is in {parent}, which is no directory: mount or create it")
     keys = {name: base64.b64decode(text) for name, text in given["key_files"].items() if text is not None}
     removed = [name for name in given["key_files"] if name not in keys and (ETC / name).exists()]
     if machine.backup_dir and not os.path.isdir(machine.backup_dir):
         raise Refusal(f"the backup store {machine.backup_dir} is no directory: mount it")
     if identity_in(machine.data_dir) and not UNIT.exists():
         check_adoption(given["settings"], given["variables"])
+    new_store = compare_stores(machine, given)
 
-    if not given["check_mode"]:
+    if given["check_mode"]:
+        check_in_preview(machine, given, keys)
+    else:
         unpack(given["package"])
         shutil.rmtree(STAGED, ignore_errors=True)
         for path, text in files.items():
             write(STAGED / path.name, text, 0o600)
         write(STAGED / "removed.json", json.dumps(removed))
-        check(machine, given["settings"], keys)
+        check(machine, given, keys, NEW_BINARY, STAGED)
 
     pending = removed + [name for name in keys if differs(ETC / name, keys[name]) or system.is_unreadable(ETC / name)]
     changed_files = [] if given["drained"] else [path for path, text in files.items() if differs(path, text)]
@@ -88,10 +131,11 @@ def stage(machine: Machine, given: Json) -> Json:
         if path != VARIABLES:
             old, new = lines_without_secrets(read(path)), lines_without_secrets(files[path])
             diff += difflib.unified_diff(old, new, str(path), str(path), lineterm="")
-    return {"changed": bool(pending), "pending": pending, "diff": {"prepared": "\n".join(diff)}}
+    return {"changed": bool(pending), "pending": pending, "new_store": new_store, "diff": {"prepared": "\n".join(diff)}}
 
 
 if __name__ == "__main__":
-    texts: Json = {name: {"required": True} for name in ("package", "unit", "zoo_cfg")}
+    texts: Json = {name: {"required": True} for name in ("package", "version", "unit", "zoo_cfg", "zookeeper_unit")}
+    flags: Json = {name: {"type": "bool"} for name in ("drained", "drop_backup_store", "has_certificate")}
     secrets: Json = {name: {"no_log": True} for name in ("settings", "variables")}
-    serve(stage, texts | secrets | {"key_files": {"type": "dict", "no_log": True}, "drained": {"type": "bool"}})
+    serve(stage, texts | flags | secrets | {"key_files": {"type": "dict", "no_log": True}})

@@ -9,7 +9,7 @@ import shutil
 from contextlib import suppress
 from pathlib import Path
 
-from ..module_utils import system
+from ..module_utils import store, system
 from ..module_utils.common import (
     FIRST_WITH_CHECKS,
     Json,
@@ -23,7 +23,7 @@ from ..module_utils.common import (
     run,
     write,
 )
-from ..module_utils.machine import Machine, serve
+from ..module_utils.machine import Machine, identity_in, serve
 from ..module_utils.system import ETC, SERVER, SETTINGS, STAGED, UNIT, VARIABLES, ZOO_CFG, ZOOKEEPER, Service
 
 # The variable for the way back comes first. The unit comes last, because it marks an adopted machine.
@@ -86,7 +86,13 @@ def install_keys(machine: Machine, _given: Json) -> bool:
 def restart_zookeeper(machine: Machine, with_staged: bool) -> None:
     ZOOKEEPER.do("stop")
     if with_staged:
-        write(system.ZOOKEEPER_DATA / "myid", f"{machine.zookeeper_id}\n")
+        folder = Path(machine.zookeeper_dir)
+        folder.mkdir(mode=0o750, exist_ok=True)
+        if set(os.listdir(folder)) <= {"lost+found"}:
+            shutil.chown(folder, "minidynamo", "minidynamo")
+        write(folder / "myid", f"{machine.zookeeper_id}\n")
+        if unit := read(STAGED / system.ZOOKEEPER_UNIT.name):
+            write(system.ZOOKEEPER_UNIT, unit)
         write(ZOO_CFG, staged(ZOO_CFG))
     ZOOKEEPER.start()
 
@@ -95,10 +101,16 @@ def prepare_directories(machine: Machine) -> None:
     """Gives new directories to the server. Backups must not land on the local disk if their mount is missing."""
     os.makedirs(machine.data_dir, mode=0o750, exist_ok=True)
     for folder in [machine.data_dir, *filter(os.path.ismount, [machine.backup_dir])]:
-        # A file server may refuse root. The last step then reports a store that the server can't write.
+        # A file server may refuse root. A later step then reports a store that the server can't write.
         with suppress(PermissionError):
             if os.stat(folder).st_uid == 0 and set(os.listdir(folder)) <= {"lost+found"}:
                 shutil.chown(folder, "minidynamo", "minidynamo")
+
+
+def try_store(machine: Machine, _given: Json) -> bool:
+    prepare_directories(machine)
+    store.try_staged()
+    return False
 
 
 def restart_server(machine: Machine, with_staged: bool) -> None:
@@ -114,9 +126,32 @@ def restart_server(machine: Machine, with_staged: bool) -> None:
 
 def start_zookeeper(machine: Machine, given: Json) -> bool:
     # After a failed set-up, a member may still wait for wrong addresses.
-    if stopped := not (ZOOKEEPER.runs() and system.zookeeper_has_data()):
+    if stopped := not (ZOOKEEPER.runs() and system.zookeeper_has_data(machine.zookeeper_dir)):
         restart_zookeeper(machine, given["staged"])
     return stopped
+
+
+def stop_zookeeper(_machine: Machine, _given: Json) -> bool:
+    """A reboot must not start it either."""
+    ZOOKEEPER.do("disable", "--now")
+    return True
+
+
+def offer_vote(machine: Machine, _given: Json) -> bool:
+    """Starts a member with the new addresses. One that is in no majority serves nobody, so it needs no permission."""
+    if is_idle := not system.zookeeper_mode():
+        restart_zookeeper(machine, with_staged=True)
+    return is_idle
+
+
+def await_zookeeper(machine: Machine, _given: Json) -> bool:
+    """A member serves only once it has stored the leader's data."""
+    await_service(machine, ZOOKEEPER)
+    return False
+
+
+def join_zookeeper(machine: Machine, given: Json) -> bool:
+    return offer_vote(machine, given) | await_zookeeper(machine, given)
 
 
 def start_server(machine: Machine, given: Json) -> bool:
@@ -259,6 +294,7 @@ STEPS = {
     for step in (
         *(install_keys, check_way_back, retire_zookeeper, start_zookeeper, start_server, wait, forget, update),
         *(drain, retire_server, verify, restart, prepare_reboot),
+        *(try_store, stop_zookeeper, offer_vote, await_zookeeper, join_zookeeper),
     )
 }
 ARGUMENTS = {
@@ -270,5 +306,11 @@ ARGUMENTS = {
     "addresses": {"type": "list", "elements": "str"},
 }
 
+
+def step(machine: Machine, given: Json) -> Json:
+    changed = STEPS[given["name"]](machine, given)
+    return {"changed": changed, "cluster": identity_in(machine.data_dir).get("cluster") or ""}
+
+
 if __name__ == "__main__":
-    serve(lambda machine, given: {"changed": STEPS[given["name"]](machine, given)}, ARGUMENTS, check_mode=False)
+    serve(step, ARGUMENTS, check_mode=False)

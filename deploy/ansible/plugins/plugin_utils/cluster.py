@@ -1,15 +1,17 @@
 """Compares the inventory with what the machines report. It refuses unsafe changes, and orders the machines."""
 
 import ipaddress
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from pathlib import PurePosixPath
 
-from ..module_utils.common import FIRST_WITH_CHECKS, FORMATS, RELEASE, Json, Refusal, release_of
+from ..module_utils.common import FIRST_WITH_CHECKS, FORMATS, RECOVERY, RELEASE, Json, Refusal, release_of
 
 CHROOT = "minidynamo"
 # The inventory's variables, without `minidynamo_`.
 VARIABLES: dict[str, type | tuple[type, ...]] = {
-    **dict.fromkeys(("package", "certs", "address", "zone", "state"), str),
+    **dict.fromkeys(("package", "certs", "address", "zone", "state", "zookeeper_dir"), str),
     **dict.fromkeys(("settings", "environment"), Mapping),
     **dict.fromkeys(("zookeeper_id", "timeout"), (int, str)),
     "names": list,
@@ -20,6 +22,8 @@ FIXED_SETTINGS = {
     "dynamodb": ("listen",),
     "security": ("certs",),
 }
+# ZooKeeper's unit can't see these.
+HIDDEN_FROM_ZOOKEEPER = ("/var/lib/minidynamo", "/var/log/minidynamo", "/var/backups/minidynamo", "/home", "/root")
 
 
 @dataclass
@@ -58,6 +62,28 @@ def names(hosts: Iterable[Host]) -> str:
     return ", ".join(host.name for host in hosts)
 
 
+def is_ipv4(text: str) -> bool:
+    try:
+        ipaddress.IPv4Address(text)
+    except ValueError:
+        return False
+    return True
+
+
+def default_address(name: str, ansible_host: str) -> str:
+    """A name that is an address wins, because ssh may reach the machine through another network."""
+    return str(name if is_ipv4(str(name)) else ansible_host)
+
+
+def check_zookeeper_dir(host: Host) -> None:
+    folder = host.given["zookeeper_dir"]
+    if not re.fullmatch(r"(/\w[\w.-]*)+/?", folder, re.ASCII):
+        raise Refusal(f"minidynamo_zookeeper_dir of {host.name} is invalid: give a plain path like /data/zookeeper")
+    for taken in filter(None, [*HIDDEN_FROM_ZOOKEEPER, host.section("server").get("data_dir")]):
+        if PurePosixPath(folder).is_relative_to(str(taken)) or PurePosixPath(str(taken)).is_relative_to(folder):
+            raise Refusal(f"minidynamo_zookeeper_dir of {host.name} overlaps with {taken}: choose another directory")
+
+
 def check_variables(host: Host) -> None:
     for name, value in host.given.items():
         if name not in VARIABLES or not isinstance(value, VARIABLES[name]):
@@ -74,6 +100,8 @@ def check_variables(host: Host) -> None:
             raise Refusal(f"`{section}` in minidynamo_settings is no section: put it into one, such as `server`")
         for name in set(settings) & set(FIXED_SETTINGS.get(section, ())):
             raise Refusal(f"the collection sets {section}.{name}: remove it from minidynamo_settings")
+    if "zookeeper_dir" in host.given:
+        check_zookeeper_dir(host)
 
 
 class Cluster:
@@ -87,25 +115,35 @@ class Cluster:
         self.silent = [host for host in servers if not host.found and host.state != "dead"]
         self.members = sorted((it for it in self.staying if it.zookeeper_id), key=lambda it: it.zookeeper_id)
         self.zookeeper = ",".join(f"{host.address}:2281" for host in self.members) + f"/{CHROOT}"
+        self.survivors = [host for host in self.members if host.found.get("zookeeper_has_data")]
+        self.empty_members = [host for host in self.members if host.found and host not in self.survivors]
+        # Is empty until a server has joined.
+        self.id = str(next(filter(None, (host.identity.get("cluster") for host in servers)), ""))
 
-    def check(self) -> None:
+    def check(self, rejoin: bool = False, start_empty: bool = False) -> None:
         self.check_inventory()
         if not self.answering:
             raise Refusal(f"{names(self.servers)} did not answer: check that ssh reaches them")
         for host in self.answering:
             self.check_machine(host)
         self.check_nodes()
+        self.check_epochs()
+        if rejoin:
+            self.check_rejoin()
+        elif len(self.empty_members) > 1 and (self.id or self.survivors):
+            self.check_empty_start(start_empty)
         # Until a server has joined, ZooKeeper has nothing to lose.
-        if self.role == "server" and any(host.identity.get("cluster") for host in self.servers):
-            self.check_zookeeper()
+        elif self.id and len(changed := self.changed_members()) > 1:
+            raise Refusal(
+                f"ZooKeeper's members {', '.join(sorted(changed))} would change: change one member in a run, "
+                f"or see {RECOVERY}#two-machines-are-lost"
+            )
 
     def check_inventory(self) -> None:
         addresses = [host.address for host in self.servers + self.balancers]
         for host in self.servers:
-            try:
-                ipaddress.IPv4Address(host.address)
-            except ValueError:
-                raise Refusal(f"{host.address} is no IPv4 address: give {host.name} a minidynamo_address") from None
+            if not is_ipv4(host.address):
+                raise Refusal(f"{host.address} is no IPv4 address: give {host.name} a minidynamo_address")
             if addresses.count(host.address) > 1:
                 raise Refusal(f"{host.address} is listed twice: give each server and balancer its own machine")
             if host.zookeeper_id and host.state != "present":
@@ -136,6 +174,11 @@ class Cluster:
             raise Refusal(f"{found['missing_mount']} is not mounted on {host.name}: mount it")
         if found["data_elsewhere"]:
             raise Refusal(f"{host.name} has its data in {found['data_elsewhere']}: name that as data_dir")
+        if found["zookeeper_elsewhere"] and host.zookeeper_id:
+            raise Refusal(
+                f"{host.name} has ZooKeeper's data in {found['zookeeper_elsewhere']}: name that as "
+                "minidynamo_zookeeper_dir, or see docs/reference/ansible.md#moving-zookeepers-directory"
+            )
         if found["version"] and release_of(found["version"]) not in FORMATS:
             raise Refusal(f"{host.name} has the unsupported {found['version']}: see docs/operating/upgrading.md")
         if host.identity.get("role", self.role) != self.role:
@@ -161,19 +204,72 @@ class Cluster:
                 if reachable and states[address] == "dead":
                     raise Refusal(f"{address} is listed as dead, but it runs: turn it off, or list it as drained")
 
-    def check_zookeeper(self) -> None:
-        """Two empty members could elect each other, and two changed ones could form a second majority."""
-        empty = [host for host in self.members if host.found and not host.found["zookeeper_has_data"]]
-        if len(empty) > 1:
+    def check_epochs(self) -> None:
+        """Members that lose their data but keep their ids can elect each other, and count elections from 1 again."""
+        serving = [host for host in self.survivors if host.found["zookeeper_mode"]]
+        for host in self.survivors if serving else []:
+            if all(host.found["zookeeper_epoch"] > it.found["zookeeper_epoch"] for it in serving):
+                raise Refusal(
+                    f"ZooKeeper on {names(serving)} may have started empty, because {host.name} has seen more "
+                    f"elections: if a second run says so too, see {RECOVERY}#zookeepers-data-is-lost"
+                )
+
+    def check_all_answer(self) -> None:
+        if self.silent:
             raise Refusal(
-                f"{names(empty)} would be new ZooKeeper members: change one member in a run, or see "
-                "docs/operating/troubleshooting.md#zookeeper-has-lost-its-data"
+                f"{names(self.silent)} did not answer, and may have ZooKeeper's data: start it, or list it as dead"
             )
+
+    def check_empty_start(self, is_wanted: bool) -> None:
+        """Empty members elect each other, so several may start together only if the data is nowhere."""
+        if self.survivors:
+            raise Refusal(
+                f"{names(self.empty_members)} would be new ZooKeeper members: add one in a run. If they replace lost "
+                f"ones, `apply -e rejoin_zookeeper=true` copies the data of {names(self.survivors)}: see {RECOVERY}"
+            )
+        self.check_all_answer()
+        if keepers := [host for host in self.answering if host.found["zookeeper_has_data"]]:
+            raise Refusal(
+                f"only {names(keepers)} has ZooKeeper's data: give it its minidynamo_zookeeper_id again, "
+                "or move that directory away if it is outdated"
+            )
+        if len(holders := [host for host in self.answering if host.identity]) < 2:
+            raise Refusal(
+                f"no machine has ZooKeeper's data, and only {names(holders)} has replicas, so no shard has a majority: "
+                f"see {RECOVERY}#all-machines-are-lost"
+            )
+        if not is_wanted:
+            raise Refusal(
+                "no machine has ZooKeeper's data: mount its disk, or run `apply -e empty_zookeeper=true` after you "
+                f"have read {RECOVERY}#zookeepers-data-is-lost"
+            )
+
+    def check_rejoin(self) -> None:
+        """Several members may change at once only if those that they replace are gone, and none is added."""
+        self.check_all_answer()
+        if not self.survivors:
+            raise Refusal("no member has ZooKeeper's data: run this without rejoin_zookeeper")
+        if retiring := self.moves()["retiring"]:
+            raise Refusal(f"{', '.join(retiring)} is still a ZooKeeper member: give it its minidynamo_zookeeper_id")
+        for number in sorted(self.changed_members()):
+            if any(number not in host.found["members"] for host in self.survivors):
+                raise Refusal(f"rejoin_zookeeper only replaces members: add member {number} in a later run")
+
+    def first_voters(self) -> list[Host]:
+        """The members that a repair starts together. Each majority among them has all survivors, or only survivors.
+
+        So the newest data wins the election.
+        """
+        if not self.survivors:
+            return self.members
+        missing = max(len(self.members) // 2 + 1 - len(self.survivors), 0)
+        return self.survivors + self.empty_members[:missing]
+
+    def changed_members(self) -> set[str]:
+        """The ids of the members that are empty or get another address. Two could form a second majority."""
         wanted = {str(host.zookeeper_id): host.address for host in self.members}
-        changed = {str(host.zookeeper_id) for host in empty}
-        for host in self.members:
-            if not host.found.get("zookeeper_has_data"):
-                continue
+        changed = {str(host.zookeeper_id) for host in self.empty_members}
+        for host in self.survivors:
             if host.found["zookeeper_id"] != host.zookeeper_id:
                 raise Refusal(f"{host.name} is ZooKeeper's member {host.found['zookeeper_id']}: give it that id")
             for gone in host.found["members"].keys() - wanted.keys():
@@ -181,8 +277,7 @@ class Cluster:
             for unknown in set(host.found["members"].values()) - {it.address for it in self.servers}:
                 raise Refusal(f"the inventory lacks ZooKeeper's machine {unknown}: list it, if need be as dead")
             changed |= {number for number in wanted if host.found["members"].get(number) != wanted[number]}
-        if len(changed) > 1:
-            raise Refusal(f"ZooKeeper's members {', '.join(sorted(changed))} would change: change one member in a run")
+        return changed
 
     def check_restart(self) -> None:
         if self.silent:
@@ -253,6 +348,9 @@ class Cluster:
         return self.moves() | {
             "order": [host.name for host in self.order()],
             "routers": self.routers(),
+            "is_new": not self.id,
+            "empty_members": [host.name for host in self.empty_members],
+            "first_voters": [host.name for host in self.first_voters()],
             "silent_servers": [host.name for host in self.silent],
             "drained": [host.name for host in self.servers if host.state == "drained"],
             "dead": [host.address for host in self.servers if host.state == "dead"],

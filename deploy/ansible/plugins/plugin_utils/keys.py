@@ -6,11 +6,12 @@ someone has used a newer copy of the folder. Times of files can't show that, bec
 
 from pathlib import Path
 
-from ..module_utils.common import Refusal, digest, files_below, key_digests, read, write
+from ..module_utils.common import RECOVERY, Refusal, digest, files_below, key_digests, read, write
 from .cluster import Host
 
 # The collection writes these files from the inventory.
 RESERVED = {"minidynamo.toml", "environment", "zookeeper/zoo.cfg"}
+LOST_FOLDER = f"put the cluster's folder there, or see {RECOVERY}#the-folder-certs-is-lost"
 
 
 class Folder:
@@ -35,7 +36,7 @@ class Folder:
     def check(self, host: Host, overwrite: bool) -> None:
         files, history = host.found["files"], self.history()
         if "keys.toml" in files and not (self.cluster / "keys.toml").exists():
-            raise Refusal(f"{host.name} has keys, but {self.cluster} has none: put the cluster's folder there")
+            raise Refusal(f"{host.name} has keys, but {self.cluster} has none: {LOST_FOLDER}")
         unknown = sorted(name for name in self.wanted() if name in files and (name, files[name]) not in history)
         if overwrite:
             return
