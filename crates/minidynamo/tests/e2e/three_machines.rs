@@ -15,6 +15,17 @@ async fn the_page_leads_to_a_cluster_that_survives_a_dead_machine_and_admits_no_
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_page_leads_out_of_the_loss_of_two_machines_and_of_all() {
+    run("disasters.py").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "it takes minutes, so scripts/soak runs it"]
+async fn the_page_leads_through_a_drill_and_out_of_the_smaller_losses() {
+    run("losses.py").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "it takes minutes, so scripts/soak runs it"]
 async fn the_collection_changes_a_cluster_without_a_failed_request() {
     run("changes.py").await;

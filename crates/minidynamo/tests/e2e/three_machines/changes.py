@@ -5,7 +5,8 @@ import re
 import ssl
 import sys
 
-from lab import CERTS, HOME, SERVERS, Lab, Load, blocks, main, until, yaml, zookeeper_mode
+from lab import CERTS, HOME, SERVERS, Lab, Load, blocks, main, until, zookeeper_mode
+from recovery_page import Section
 from strangers import served_certificate
 
 FOURTH, FIFTH, SIXTH = "10.0.0.4", "10.0.0.5", "10.0.0.6"
@@ -45,9 +46,19 @@ def renew(lab):
     assert {served_certificate(address, port) for address in SERVERS for port in (2281, 7400, 7500, 8000)} == {new}
 
 
+def move_zookeepers_directory(lab: Lab) -> None:
+    server = lab.machines[SERVERS[1]]
+    lab.hosts[server.address]["minidynamo_zookeeper_dir"] = "/var/zookeeper"
+    lab.refuses("has ZooKeeper's data in /var/lib/minidynamo-zookeeper")
+    server.run(blocks("reference/ansible.md", "sh")[0].replace("/data/", "/var/"))
+    play_under_load(lab, "a move of ZooKeeper's directory")
+    server.run("test ! -e /var/lib/minidynamo-zookeeper/version-2")
+    check_members(lab)
+
+
 def replace(lab):
     lab.machines[SERVERS[0]].kill()
-    lab.hosts.update(yaml.safe_load(blocks("reference/ansible.md", "yaml")[0]))
+    lab.hosts.update(Section(lab, "One machine is lost").hosts())
     lab.boot(FIFTH)
     until(lambda: "of 3 ZooKeeper servers DOWN" in lab.db("status || true"))
     play_under_load(lab, "a replacement")
@@ -84,11 +95,12 @@ def reinstall(lab):
 
 
 def add_a_member(lab):
-    lab.hosts[SIXTH] = {"minidynamo_zookeeper_id": 4}
+    lab.hosts[SIXTH] = {"minidynamo_zookeeper_id": 4, "minidynamo_zookeeper_dir": "/var/zookeeper"}
     lab.boot(SIXTH)
     play_under_load(lab, "a fourth ZooKeeper member")
     check_members(lab)
 
 
 if __name__ == "__main__":
-    sys.exit(main(Lab.set_up, reboot, renew, replace, grow, shrink, reinstall, add_a_member, Lab.check_second_run))
+    steps = move_zookeepers_directory, reboot, renew, replace, grow, shrink, reinstall, add_a_member
+    sys.exit(main(Lab.set_up, *steps, Lab.check_second_run))

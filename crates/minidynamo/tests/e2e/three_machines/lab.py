@@ -208,6 +208,10 @@ class Lab:
         ask = "systemctl show --value --property InvocationID minidynamo minidynamo-zookeeper"
         return {word for server in self.servers if server.process for word in server.run(ask).split()}
 
+    def fails(self, words: str = "apply") -> str:
+        """Returns the output of a run that must fail."""
+        return self.type(f"! {playbook(words)}")
+
     def refuses(self, cause, words="apply"):
         """The run must fail, name the cause and restart nothing."""
         before = self.processes()

@@ -14,6 +14,11 @@ def refuse_bad_input(lab):
     for settings, cause in ({"cache_memroy": "1GiB"}, "cache_memroy"), ({"data_mount": "/var/lib"}, "is not mounted"):
         with patch.dict(lab.settings, server=settings):
             lab.refuses(cause)
+    with patch.dict(lab.settings, server={"cache_memroy": "1GiB"}):
+        lab.refuses("cache_memroy", "apply --check")
+    with patch.dict(lab.hosts[SERVERS[1]], minidynamo_settings={"server": {"cache_memory": "1GiB"}}):
+        lab.refuses("drops this server's backup store")
+        assert "differ in backup.every" in lab.output
     lab.type("minidynamo certs create other --hosts localhost; cp certs/applied other")
     with patch.dict(lab.variables, minidynamo_certs="other"):
         lab.refuses("has another CA")
@@ -21,6 +26,9 @@ def refuse_bad_input(lab):
     lab.boot("10.0.0.7", "10.0.0.8")
     with patch.dict(lab.hosts, {f"10.0.0.{it}": {"minidynamo_zookeeper_id": it} for it in (7, 8)}):
         lab.refuses("would be new ZooKeeper members")
+    with patch.dict(lab.hosts, {"staging": {"ansible_host": "10.0.0.7"}}, clear=True):
+        lab.type("cp cluster.yml staging.yml")
+    assert "share_keys" in lab.type(f"! {playbook('apply').replace('cluster.yml', 'staging.yml')}")
     identity = """'{"format": 5, "cluster": "00000000000000ff"}'"""
     lab.machines["10.0.0.7"].run(f"mkdir /var/lib/minidynamo; echo {identity} >/var/lib/minidynamo/identity.json")
     with patch.dict(lab.hosts, {"10.0.0.7": {}}):
@@ -113,6 +121,11 @@ def cut_off(lab):
     lab.servers[0].mend()
 
 
+def restart_a_frozen_server(lab: Lab) -> None:
+    lab.servers[0].run("systemctl kill --signal STOP minidynamo")
+    assert f"[WARNING]: ok-to-stop {SERVERS[0]}" in lab.play("restart")
+
+
 def start_a_stopped_cluster(lab):
     for server in lab.servers:
         server.run("systemctl stop minidynamo minidynamo-zookeeper")
@@ -129,4 +142,4 @@ def mend_unreadable_keys(lab):
 
 if __name__ == "__main__":
     steps = refuse_bad_input, preview, revoke_while_a_machine_is_down, kill_runs, run_two_at_once, cut_off
-    sys.exit(main(Lab.set_up, mend_unreadable_keys, *steps, start_a_stopped_cluster))
+    sys.exit(main(Lab.set_up, mend_unreadable_keys, *steps, start_a_stopped_cluster, restart_a_frozen_server))

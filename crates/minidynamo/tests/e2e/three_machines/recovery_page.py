@@ -1,0 +1,61 @@
+"""Types the commands of docs/operating/disaster-recovery.md, and compares their output with the page."""
+
+import re
+import textwrap
+
+from lab import ROOT, Lab, blocks, say, until, yaml
+
+PAGE = "operating/disaster-recovery.md"
+# A reader replaces these words of the page with what an earlier command has printed.
+PLACEHOLDERS = {
+    "5f0c3a9e71b2d846": r"--from-cluster ([0-9a-f]{16})",
+    "UUID": r"minidynamo trigger enable ([0-9a-f -]{36,})",
+}
+
+
+def has_line(output: str, expected: str) -> bool:
+    pattern = ".*".join(re.escape(part.strip()) for part in expected.split("…"))
+    return any(re.fullmatch(pattern, " ".join(line.split())) for line in output.splitlines())
+
+
+class Section:
+    def __init__(self, lab: Lab, title: str, folder: str = ".") -> None:
+        text = (ROOT / "docs" / PAGE).read_text().split(f"\n## {title}\n")[1].split("\n## ")[0]
+        self.lab, self.title, self.folder = lab, title, folder
+        self.steps = re.split(r"(?m)^\d\. ", text)[1:]
+        self.values: dict[str, str] = {}
+        self.done = 0
+
+    def hosts(self) -> dict[str, dict[str, object]]:
+        """The lines that the first step puts into the inventory."""
+        return yaml.safe_load(re.findall(r"(?s)```yaml\n(.*?)```", self.steps[0])[0])
+
+    def follow(self, last: int | None = None) -> None:
+        """Continues up to the step with this number, or to the end."""
+        for step in self.steps[self.done : last]:
+            self.done += 1
+            say(f"{self.title}, step {self.done}")
+            printed: list[str] = []
+            if "Repeat this step until" in step:
+                until(lambda step=step, printed=printed: self.attempt(step, printed), step)
+            else:
+                assert self.attempt(step, printed), step
+
+    def attempt(self, step: str, printed: list[str]) -> bool:
+        """`printed` collects the output of all attempts, because a repeated command may have nothing left to do."""
+        console = textwrap.dedent("".join(re.findall(r"(?s)```console\n(.*?) *```", step)))
+        for exchange in re.split(r"(?m)^\$ ", console.replace("\n>", ""))[1:]:
+            command, *expected = exchange.splitlines()
+            shell = self.lab.start(f"set -o pipefail; cd {self.folder}; {blocks(PAGE, 'sh')[0]}{self.fill(command)}")
+            printed.append(self.lab.finish(shell))
+            for placeholder, pattern in PLACEHOLDERS.items():
+                if found := re.search(pattern, printed[-1]):
+                    self.values[placeholder] = found[1].strip()
+            if shell.returncode != 0 or not all(has_line("".join(printed), self.fill(it)) for it in expected):
+                return False
+        return True
+
+    def fill(self, text: str) -> str:
+        for placeholder, value in self.values.items():
+            text = text.replace(placeholder, value)
+        return text
