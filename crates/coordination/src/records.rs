@@ -266,6 +266,20 @@ pub struct DeletedRecord {
     pub forgotten: Vec<NodeId>,
 }
 
+/// At `/held/<table>`: a table that the tree has lost, and that data nodes may bring back.
+///
+/// It needs no level, because earlier releases never read below `/held`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HeldRecord {
+    /// The table's name.
+    pub name: TableName,
+    /// Nodes that are known to have had replicas.
+    pub nodes: BTreeSet<NodeId>,
+    /// An operator has freed the name for other tables.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub freed: bool,
+}
+
 /// At `/backup-ids`: the ids that the cluster has taken for its folder in the backup store, because a
 /// copy of it wrote to the previous one.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -384,6 +398,7 @@ record_in_envelope! {
     MaintenanceRecord: |_, node| *node == Node::Maintenance,
     KeysUsedRecord: |_, node| *node == Node::KeysUsed,
     NameRecord: |_, node| matches!(node, Node::Name(_)),
+    HeldRecord: |_, node| matches!(node, Node::HeldName(_)),
     DeletedRecord: |_, node| matches!(node, Node::Tombstones(_)),
     BackupsRecord: |_, node| matches!(node, Node::Backups | Node::Report(_)),
     BackupStoreRecord: |_, node| *node == Node::BackupStore,

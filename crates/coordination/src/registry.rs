@@ -9,6 +9,7 @@
 //! | controller | [`set_table_state`], [`set_table_placement`], [`remove_table`], [`restore_table`] |
 //! | router, for transactions | [`begin_transaction`], [`decide_transaction`], [`create_decided`], [`finish_transaction`] |
 //! | router, for exports and imports | [`create_job`], [`change_job`], [`remove_job`] |
+//! | router, for lost tables | [`read_held`], [`write_held`], [`remove_held`] |
 //! | router, on request of an operator | [`forget_node`], [`drain_node`] |
 //!
 //! # How writes work
@@ -33,6 +34,7 @@ mod creation;
 mod election;
 mod forget;
 mod format_1;
+mod held;
 mod initialise;
 mod jobs;
 mod ledger;
@@ -50,6 +52,7 @@ pub use creation::{Creation, create_table, create_with_indexes};
 pub use election::{Election, Leadership};
 pub use forget::{Forgotten, forget_node};
 pub use format_1::has_nodes_of_format_1;
+pub use held::{read_held, remove_held, write_held};
 pub use initialise::{initialise, initialise_as, replace_new_cluster};
 pub use jobs::{Jobs, change_job, create_job, read_job, read_jobs, remove_job};
 pub use ledger::{

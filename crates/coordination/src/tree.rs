@@ -11,12 +11,14 @@
 //! | `/tables/<table>` | persistent | [`model::Table`] |
 //! | `/deleted/<table>` | persistent | [`DeletedRecord`](crate::records::DeletedRecord); removed with its last child |
 //! | `/deleted/<table>/<node>` | persistent | a tombstone: the node has not yet confirmed that it destroyed its replicas |
+//! | `/held/<table>` | persistent | [`HeldRecord`](crate::records::HeldRecord): a lost table that may return; the first one creates `/held` |
 //! | `/controller/<router>-<number>` | ephemeral, sequential | a candidate for controller; the lowest number leads |
 //! | `/backup-ids` | persistent | [`BackupIdsRecord`](crate::records::BackupIdsRecord); created when the cluster finds files of its copy |
 //! | `/transactions/<bucket>/<transaction>` | persistent | [`EntryRecord`](crate::records::EntryRecord): a ledger entry; buckets keep the child lists short |
 //! | `/backups` | persistent | [`BackupsRecord`](crate::records::BackupsRecord); created with the first report |
 //! | `/reports/<router>` | ephemeral | [`BackupsRecord`](crate::records::BackupsRecord): one router's part of `/backups`; the first one creates `/reports` |
 //! | `/backup-store` | persistent | [`BackupStoreRecord`](crate::records::BackupStoreRecord); created with the first write to the backup store |
+//! | `/catalogue` | persistent | the ids of the last catalogues that the cluster has written to the backup store |
 //! | `/keys-used` | persistent | [`KeysUsedRecord`](crate::records::KeysUsedRecord); created when an access key is first used |
 //! | `/maintenance` | persistent | [`MaintenanceRecord`](crate::records::MaintenanceRecord); created with the first hold, and never deleted |
 //! | `/revoked/<fingerprint>` | persistent | an access key that no router accepts; the first one creates `/revoked` |
@@ -71,6 +73,10 @@ pub enum Node {
     Tombstones(TableId),
     /// The tombstone of a data node that may still have replicas of a removed table.
     Tombstone(TableId, NodeId),
+    /// Parent of the held names.
+    HeldNames,
+    /// The name of a table that the tree has lost.
+    HeldName(TableId),
     /// Parent of the candidates.
     Controller,
     /// A candidate for controller.
@@ -91,6 +97,8 @@ pub enum Node {
     Report(RouterId),
     /// The mark of the cluster's backup store.
     BackupStore,
+    /// Which catalogues in the backup store are the cluster's own.
+    Catalogue,
     /// When access keys were last used.
     KeysUsed,
     /// Which machines an operator may stop.
@@ -176,6 +184,7 @@ impl fmt::Display for Node {
             Self::Level => f.write_str("/level"),
             Self::Backups => f.write_str("/backups"),
             Self::BackupStore => f.write_str("/backup-store"),
+            Self::Catalogue => f.write_str("/catalogue"),
             Self::KeysUsed => f.write_str("/keys-used"),
             Self::Maintenance => f.write_str("/maintenance"),
             Self::Revoked => f.write_str("/revoked"),
@@ -201,6 +210,8 @@ impl fmt::Display for Node {
             Self::Deleted => f.write_str("/deleted"),
             Self::Tombstones(table) => write!(f, "/deleted/{table}"),
             Self::Tombstone(table, node) => write!(f, "/deleted/{table}/{node}"),
+            Self::HeldNames => f.write_str("/held"),
+            Self::HeldName(table) => write!(f, "/held/{table}"),
             Self::Controller => f.write_str("/controller"),
             Self::Candidate(candidate) => write!(
                 f,
@@ -239,6 +250,7 @@ fn parse_components(components: &[&str]) -> Option<Node> {
         ["level"] => Node::Level,
         ["backups"] => Node::Backups,
         ["backup-store"] => Node::BackupStore,
+        ["catalogue"] => Node::Catalogue,
         ["keys-used"] => Node::KeysUsed,
         ["maintenance"] => Node::Maintenance,
         ["revoked"] => Node::Revoked,
@@ -264,6 +276,8 @@ fn parse_components(components: &[&str]) -> Option<Node> {
         ["deleted"] => Node::Deleted,
         ["deleted", table] => Node::Tombstones(table.parse().ok()?),
         ["deleted", table, node] => Node::Tombstone(table.parse().ok()?, node.parse().ok()?),
+        ["held"] => Node::HeldNames,
+        ["held", table] => Node::HeldName(table.parse().ok()?),
         ["controller"] => Node::Controller,
         ["controller", candidate] => {
             let (router, number) = candidate.split_once('-')?;
@@ -338,6 +352,7 @@ mod tests {
     fn paths_are_pinned_because_other_versions_read_them() {
         let cases = [
             (Node::Level, "/level"),
+            (Node::HeldName(TableId(1)), "/held/0000000000000001"),
             (Node::Member(NodeId(1)), "/members/0000000000000001"),
             (Node::Live(NodeId(1)), "/nodes/0000000000000001"),
             (

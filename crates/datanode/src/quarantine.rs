@@ -5,6 +5,7 @@
 //! The replica's state is read only on request, which is rare.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use api::internal::QuarantinedReplica;
 use locks::RwLock;
@@ -21,6 +22,7 @@ use crate::wire;
 #[derive(Default)]
 pub(crate) struct Quarantine {
     replicas: RwLock<BTreeMap<ShardId, KeptOut>>,
+    is_complete: AtomicBool,
 }
 
 /// A quarantined replica.
@@ -41,6 +43,14 @@ impl Quarantine {
         let mut replicas = self.replicas.write();
         replicas.retain(|shard, _| !scope.contains(shard.table));
         replicas.extend(new);
+        if *scope == Scope::All {
+            self.is_complete.store(true, Ordering::Release);
+        }
+    }
+
+    /// Whether all replicas were compared once. Until then, some are neither here nor running.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.is_complete.load(Ordering::Acquire)
     }
 
     pub(crate) fn count(&self) -> u32 {

@@ -168,6 +168,8 @@ pub enum Command {
     DrainNode(commands::drain_node::Args),
     /// Remove a data node that will never return
     ForgetNode(commands::forget_node::Args),
+    /// Free the name of a lost table that will not return
+    FreeName(commands::free_name::Args),
     /// Move one replica to another data node
     MoveReplica(commands::move_replica::Args),
     /// Split one shard into two

@@ -12,6 +12,7 @@ pub mod describe_table;
 pub mod drain_node;
 pub mod export;
 pub mod forget_node;
+pub mod free_name;
 pub mod get;
 pub mod import;
 pub mod key;

@@ -165,6 +165,9 @@ fn dispatch(cli: Cli, commit: Option<&str>) -> Result<(), Failure> {
         Command::ForgetNode(args) => Context::run(&cli.client, async |context| {
             commands::forget_node::run(&args, &context).await
         }),
+        Command::FreeName(args) => Context::run(&cli.client, async |context| {
+            commands::free_name::run(&args, &context).await
+        }),
         Command::MoveReplica(args) => Context::run(&cli.client, async |context| {
             commands::move_replica::run(&args, &context).await
         }),

@@ -41,6 +41,7 @@ use crate::core::database::Database;
 use crate::core::directory::sync::DirectorySync;
 use crate::core::health;
 use crate::core::session::Session;
+use crate::core::tables::held_names;
 use crate::core::transaction::takeover;
 use crate::work::backups::store_check;
 use crate::work::controller;
@@ -65,6 +66,7 @@ pub(crate) async fn run(
         };
         let session = Arc::new(session?);
         info!(router = %session.router, cluster = %session.cluster, "registered in ZooKeeper");
+        database.directory.begin_session();
         database.sessions.begin(&session);
         let end = stop
             .run_until_cancelled(serve(&database, &triggers, &session, &record))
@@ -222,7 +224,14 @@ async fn serve(
         nodes: &database.data_nodes.pool,
         leaders: &database.data_nodes.leaders,
     };
-    let complete = || health::set(&database.health, true, "");
+    let complete = || {
+        let ends = tokio::time::Instant::now() + database.options.timing.census_timeout;
+        database
+            .directory
+            .lost
+            .send_if_modified(|lost| lost.census.begin(ends));
+        health::set(&database.health, true, "");
+    };
     let admin = database.own_admin();
     let store = &*session.store;
     let _announcing = start_announcing(database, session, record);
@@ -234,9 +243,10 @@ async fn serve(
         () = restarting("a ZooKeeper session", || watch_session(database, session)) =>
             "the session has expired".to_owned(),
         end = following => end.to_string(),
+        never = restarting("held names", || Box::pin(held_names::run(admin, store))) => match never {},
         () = restarting("the controller", || controller::driver::run(database, session)) =>
             "the controller has ended".to_owned(),
-        () = restarting("backups, exports and imports", || duties::run(admin, session)) =>
+        () = restarting("backups, exports and imports", || duties::run(admin, triggers, session)) =>
             "the session has expired".to_owned(),
         () = restarting("triggers", || supervisor::run(database, triggers, session)) =>
             "the session has expired".to_owned(),

@@ -359,6 +359,7 @@ impl<'a> Run<'a> {
                 .links
                 .and_then(|it| Some(worker(9003)?.watch_links(it)));
             let batches = workload.audits_batches.then(|| worker(9002)).flatten();
+            let presence = workload.audits_presence.then(|| worker(9004)).flatten();
             let backups = users.zip(auditor.as_mut());
             let backups = backups.map(|(users, auditor)| users.work(auditor));
             let neighbours = workload.neighbours.then(|| worker(9100).zip(worker(9101)));
@@ -386,6 +387,7 @@ impl<'a> Run<'a> {
                 futures::future::join_all(splits),
                 futures::future::join_all(diary.map(Worker::keep_diary)),
                 futures::future::join_all(links),
+                futures::future::join_all(presence.map(|it| it.audit_presence(&workload))),
                 futures::future::join_all(backups),
                 futures::future::join_all(jobs.map(Jobs::work)),
                 counters,

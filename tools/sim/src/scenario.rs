@@ -240,6 +240,7 @@ fn base(name: &'static str, about: &'static str) -> Scenario {
             doors: 0,
             door_millis: 250,
             pulses: false,
+            audits_presence: false,
             longest_write: None,
         },
         churn: Churn {

@@ -18,6 +18,7 @@ mod jobs;
 mod large;
 mod links;
 mod neighbours;
+mod presence;
 mod pulse;
 mod purge;
 mod scan;
@@ -119,6 +120,8 @@ pub struct Workload {
     /// The number of large items that a client deletes from each of two tables with streams (see
     /// `workload::purge`).
     pub purged_items: u64,
+    /// Whether a client keeps asking all routers for the tables (see `workload::presence`).
+    pub audits_presence: bool,
     /// Whether a client writes batches to a table of its own (see `workload::batches`).
     pub audits_batches: bool,
     /// The clients that back up and restore their own tables (see `workload::backups`).

@@ -396,6 +396,19 @@ pub struct DescribeRequest {
     /// this, and describes itself.
     #[prost(fixed64, tag = "5")]
     pub relay_to: u64,
+    /// Also return `listed_tables`.
+    #[prost(bool, tag = "20")]
+    pub with_names: bool,
+    /// Return only the `stream_reads` of this shard of `table`. Releases before 0.6.0 ignore this.
+    #[prost(uint32, optional, tag = "10")]
+    pub stream_reads_of: ::core::option::Option<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListedTable {
+    #[prost(fixed64, tag = "1")]
+    pub id: u64,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DescribeResponse {
@@ -493,6 +506,32 @@ pub struct DescribeResponse {
     /// The parts of the node's process that make no progress. Empty for releases before 0.6.0.
     #[prost(string, repeated, tag = "43")]
     pub stuck: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The tables that the node has last read from ZooKeeper, if they were requested.
+    #[prost(message, repeated, tag = "70")]
+    pub listed_tables: ::prost::alloc::vec::Vec<ListedTable>,
+    /// The node has not compared its replicas with ZooKeeper yet, so this response may lack some.
+    #[prost(bool, tag = "71")]
+    pub is_starting: bool,
+    /// How long ago the node found that ZooKeeper had lost its record. Absent if it never did.
+    #[prost(uint64, optional, tag = "72")]
+    pub rejoined_millis_ago: ::core::option::Option<u64>,
+    /// The bytes that the change log of a shard with TTL can count on. Absent before release 0.6.0.
+    #[prost(uint64, optional, tag = "60")]
+    pub expiry_share: ::core::option::Option<u64>,
+    #[prost(message, repeated, tag = "61")]
+    pub stream_reads: ::prost::alloc::vec::Vec<StreamRead>,
+}
+/// A page of a stream that a replica has served lately.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StreamRead {
+    /// The positions before its first change, and of its last one.
+    #[prost(uint64, tag = "1")]
+    pub after: u64,
+    #[prost(uint64, tag = "2")]
+    pub reached: u64,
+    /// For how much longer it counts as recent.
+    #[prost(uint64, tag = "3")]
+    pub left_millis: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RoundTrip {

@@ -222,7 +222,7 @@ async fn sorted_children(
     Ok((ours, foreign))
 }
 
-async fn read_all<K: Ord, T: Record>(
+pub(super) async fn read_all<K: Ord, T: Record>(
     store: &dyn Coordination,
     parent: &Node,
     key: fn(&Node) -> Option<K>,

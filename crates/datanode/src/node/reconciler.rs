@@ -279,6 +279,7 @@ impl Reconciler {
         let store: &dyn Coordination = &**session;
         self.check_chroot().await?;
         self.join_cluster(store).await?;
+        self.note_lost_record(store).await?;
         if let Some(chroot) = self.coordination.chroot() {
             self.data_dir.note_chroot(chroot);
         }

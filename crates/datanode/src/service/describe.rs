@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api::internal::{
-    DescribeRequest, DescribeResponse, QuarantinedReplica, ReplicaStatus as Wire, RoundTrip,
-    ShardName, UndecidedTransaction,
+    DescribeRequest, DescribeResponse, ListedTable, QuarantinedReplica, ReplicaStatus as Wire,
+    RoundTrip, ShardName, UndecidedTransaction,
 };
 use api::v1::ReplicaState;
 use model::{Fate, NodeId, ShardId, TableId, Undecided, split};
@@ -43,6 +43,7 @@ impl Service {
 
     pub(super) async fn describe_replicas(&self, request: DescribeRequest) -> DescribeResponse {
         let table = (request.table != 0).then_some(TableId(request.table));
+        let is_starting = !self.tasks.quarantined().is_complete();
         // A copy ends after its children have started. In this order, the answer has one of them.
         let copy = *self.readers.splits().copy.borrow();
         let (mut replicas, statuses) = if request.totals_only {
@@ -98,6 +99,11 @@ impl Service {
             round_trips: self.round_trips(request),
             unreachable: self.unreachable(request),
             relayed_by: 0,
+            is_starting,
+            listed_tables: self.listed_tables(request),
+            rejoined_millis_ago: self.rejoined_millis_ago(),
+            expiry_share: Some(self.links.own_expiry_share()),
+            stream_reads: Vec::new(),
             stuck: watchdog::report().stuck,
             release: api::RELEASE.to_owned(),
             zookeeper_distance_millis: self.zookeeper_distance_millis().unwrap_or_default(),
@@ -139,6 +145,16 @@ impl Service {
         }
     }
 
+    pub(super) fn describe_stream_reads(&self, table: u64, number: u32) -> DescribeResponse {
+        let shard = ShardId::new(table, number);
+        let now_millis = self.clock.now().monotonic_millis;
+        DescribeResponse {
+            node: self.node.0,
+            stream_reads: self.readers.board().stream_reads.of(shard, now_millis),
+            ..DescribeResponse::default()
+        }
+    }
+
     /// The problems of the process and of the node.
     fn trouble(&self) -> String {
         let mut troubles = watchdog::troubles();
@@ -168,6 +184,23 @@ impl Service {
         let members = self.links.pool.members().borrow().clone();
         let missed = members.into_iter().filter(|&it| self.is_unreachable(it));
         missed.map(|it| it.0).collect()
+    }
+
+    fn listed_tables(&self, request: DescribeRequest) -> Vec<ListedTable> {
+        if !request.with_names {
+            return Vec::new();
+        }
+        let tables = self.readers.splits().tables.borrow().clone();
+        let named = tables.values().map(|table| ListedTable {
+            id: table.id.0,
+            name: table.name.to_string(),
+        });
+        named.collect()
+    }
+
+    fn rejoined_millis_ago(&self) -> Option<u64> {
+        let rejoined = *self.readers.board().rejoined.lock();
+        rejoined.map(|at| at.elapsed().as_millis() as u64)
     }
 
     fn is_unreachable(&self, node: NodeId) -> bool {

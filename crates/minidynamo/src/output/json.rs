@@ -224,6 +224,8 @@ pub fn status(status: &v1::StatusResponse) -> String {
         zookeeper_certificate_expiry_millis: Option<std::num::NonZeroU64>,
         #[serde(skip_serializing_if = "Option::is_none")]
         revoked_keys: Option<std::num::NonZeroU32>,
+        #[serde(skip_serializing_if = "<[_]>::is_empty")]
+        held_names: &'a [String],
     }
     #[derive(Serialize)]
     struct AccessKey<'a> {
@@ -288,6 +290,7 @@ pub fn status(status: &v1::StatusResponse) -> String {
             .try_into()
             .ok(),
         revoked_keys: status.revoked_keys.try_into().ok(),
+        held_names: &status.held_names,
         access_keys: access_keys.collect(),
         triggers: status.triggers.iter().map(Into::into).collect(),
         zones: status.zones.iter().map(Into::into).collect(),

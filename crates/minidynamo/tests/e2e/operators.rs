@@ -117,6 +117,14 @@ async fn a_table_that_zookeeper_has_lost_is_listed_again_with_its_data() {
         status.contains(&id) && status.contains("stays in quarantine"),
         "{status}"
     );
+    run(&cluster, &["get", "people", "key0", "--timeout", "2s"])
+        .await
+        .assert_failed(5, "may return");
+    assert_eq!(json(&cluster, &["status"]).await["held_names"][0], "people");
+    let status = cluster.cli().ok(&["status"]).await;
+    assert!(status.contains("The name people is held"), "{status}");
+    let freed = cluster.cli().ok(&["free-name", "people"]).await;
+    assert_eq!(freed.trim(), "the name people is free");
     run(&cluster, &["get", "people", "key0"])
         .await
         .assert_failed(7, "TABLE_NOT_FOUND");

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use api::Reason;
 use api::v1::ReplicaState as Shown;
 use model::{ShardId, Table, TableId};
 use storage::meta::ReplicaState;
@@ -33,8 +34,12 @@ async fn holds(cluster: &Cluster, table: &str, value: &str) {
     let kv = cluster.kv(0);
     for n in 0..KEYS {
         let key = format!("key{n}");
-        let read = eventually("a consistent read", Duration::from_secs(30), || {
-            kv.get(table, key.as_str())
+        let read = eventually("a consistent read", Duration::from_secs(30), || async {
+            let read = kv.get(table, key.as_str()).await;
+            if let Err(failure) = &read {
+                assert_ne!(failure.reason(), Some(Reason::TableNotFound), "{table}");
+            }
+            read
         });
         assert_eq!(read.await.as_deref(), Some(value), "{table}/{key}");
     }

@@ -14,6 +14,7 @@
 //! | anything else | available | continue |
 //! | anything else | creating | `TABLE_NOT_READY` |
 //! | anything else | deleting, or no such table | `TABLE_NOT_FOUND`. The message tells the two apart |
+//! | anything else | no such table, but it may be [lost] | `COORDINATION_UNAVAILABLE` |
 //! | anything else | unreachable | `COORDINATION_UNAVAILABLE` |
 //!
 //! # Caveats
@@ -21,6 +22,8 @@
 //! Without the coordination store the copy stays as it is. Requests for the tables in it still
 //! work, also after their shards have split: see [`routes`].
 
+pub(crate) mod census;
+pub(crate) mod lost;
 pub(crate) mod read;
 mod routes;
 pub(crate) mod snapshot;
@@ -32,7 +35,7 @@ use api::{Error, Reason};
 use arc_swap::ArcSwap;
 use locks::{RwLock, watch};
 use model::{TableName, TableState};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 pub(crate) use routes::Routes;
@@ -59,6 +62,10 @@ pub(crate) struct Directory {
     changes: watch::Sender<u64>,
     /// The queue of the sync task. `None` without a session.
     sync: RwLock<Option<mpsc::Sender<Lookup>>>,
+    /// The snapshot changes only under its lock, so a reader finds a table in one of the two.
+    pub(crate) lost: watch::Sender<lost::Lost>,
+    /// Wakes the check of the lost tables.
+    pub(crate) suspects_changed: Notify,
 }
 
 impl Directory {
@@ -68,6 +75,8 @@ impl Directory {
             splits: routes::Splits::default(),
             changes: watch::Sender::new(0),
             sync: RwLock::new(None),
+            lost: watch::Sender::new(lost::Lost::default()),
+            suspects_changed: Notify::new(),
         }
     }
 
@@ -111,18 +120,29 @@ impl Directory {
         let found = self.look_up(name.clone(), deadline).await?;
         match found.map(|entry| (entry.value.state, entry)) {
             Some((TableState::Available, entry)) => Ok(entry),
-            Some((TableState::Creating, _)) => Err(Error::new(
-                Reason::TableNotReady,
-                format!("table {name} is still being created: try again in a moment"),
-            )
-            .with("table", name)),
+            Some((TableState::Creating, entry)) => {
+                if let Err(error) = self.confirm_new(entry.value.id, deadline).await {
+                    return self.available(name.as_str()).ok_or(error);
+                }
+                let message = format!("table {name} is still being created: try again in a moment");
+                Err(Error::new(Reason::TableNotReady, message).with("table", name))
+            }
             Some((TableState::Deleting, _)) => Err(being_deleted(&name)),
             None => Err(not_found(&name)),
         }
     }
 
-    /// Reads the table of this name from the store, after a barrier.
+    /// Reads the table of this name from the store, after a barrier. Fails if the store lacks it,
+    /// but it may return.
     pub(crate) async fn look_up(&self, name: TableName, deadline: Instant) -> Found {
+        match self.read_listed(name.clone(), deadline).await? {
+            None => Box::pin(self.find_unlisted(&name, deadline)).await,
+            found => Ok(found),
+        }
+    }
+
+    /// The same, but `None` does not prove that there is no such table.
+    pub(crate) async fn read_listed(&self, name: TableName, deadline: Instant) -> Found {
         let sync = self.sync.read().clone();
         let sync =
             sync.ok_or_else(|| unavailable("this router has no ZooKeeper session at the moment"))?;
@@ -166,7 +186,12 @@ impl Directory {
     }
 
     pub(crate) fn publish(&self, snapshot: Snapshot) {
-        self.snapshot.store(Arc::new(snapshot));
+        self.lost.send_modify(|lost| {
+            if lost.follow(&self.snapshot(), &snapshot) {
+                self.suspects_changed.notify_one();
+            }
+            self.snapshot.store(Arc::new(snapshot));
+        });
         self.drop_outdated_routes();
         self.changes.send_modify(|count| *count += 1);
     }

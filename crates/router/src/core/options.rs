@@ -193,6 +193,8 @@ pub struct Timing {
     /// How soon after a change the controller looks for tables that the coordination store has
     /// lost.
     pub relist_after: Duration,
+    /// How long unknown names may wait for the data nodes to report their tables, in a new session.
+    pub census_timeout: Duration,
     /// The controller replaces the replicas of a data node that was away for this long.
     pub replace_after: Duration,
     /// The controller replaces a replica that has been stopped for this long, on the same node.
@@ -317,6 +319,7 @@ impl Default for Timing {
             destroy_timeout: millis(5000),
             describe_timeout: millis(2000),
             relist_after: millis(1000),
+            census_timeout: millis(30_000),
             replace_after: Duration::from_mins(10),
             replace_stopped_after: Duration::from_mins(1),
             balance_every: Duration::from_mins(1),

@@ -81,7 +81,9 @@ async fn condemn(
     loop {
         let table = registry::find_table(store, name).await;
         let Some(table) = table.map_err(unavailable)? else {
-            return Err(not_found(name));
+            let returned = admin.directory.confirm_absent(name, deadline).await?;
+            returned.ok_or_else(|| not_found(name))?;
+            continue;
         };
         judged.check(name.as_str(), table.value.id)?;
         if table.value.state == TableState::Deleting {

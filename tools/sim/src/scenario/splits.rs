@@ -145,6 +145,7 @@ pub(super) fn lost_splits() -> Scenario {
     Scenario {
         nodes: 4,
         workload: Workload {
+            audits_presence: true,
             splits: Some(OF_WORK),
             tables: vec![table("work", 1)],
             clients: 4,

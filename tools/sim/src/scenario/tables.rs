@@ -92,6 +92,10 @@ pub(super) fn old_caches() -> Scenario {
 
 pub(super) fn old_backup() -> Scenario {
     Scenario {
+        workload: Workload {
+            audits_presence: true,
+            ..base("", "").workload
+        },
         faults: vec![
             (Kind::HideTable, 4),
             (Kind::ResetTable, 4),
@@ -112,6 +116,10 @@ pub(super) fn old_backup() -> Scenario {
 pub(super) fn operators() -> Scenario {
     Scenario {
         nodes: 4,
+        workload: Workload {
+            audits_presence: true,
+            ..base("", "").workload
+        },
         faults: vec![
             (Kind::LoseTable, 3),
             (Kind::LoseAndDelete, 5),

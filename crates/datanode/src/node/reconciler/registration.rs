@@ -101,6 +101,16 @@ impl Reconciler {
         Ok(self.data_dir.join(found)?)
     }
 
+    /// Notes if the store has lost this node's record. It may then lack other nodes too, and a
+    /// router that starts now can learn that only from here.
+    pub(super) async fn note_lost_record(&self, store: &dyn Coordination) -> Result<(), End> {
+        let path = Node::Member(self.member.id).path();
+        if self.data_dir.epochs().last.is_some() && store.get(&path).await?.is_none() {
+            *self.readers.board().rejoined.lock() = Some(Instant::now());
+        }
+        Ok(())
+    }
+
     /// Checks whether this process may be the node; see [`epoch`]. An error says why not.
     pub(super) async fn look_for_original(&self, store: &dyn Coordination) -> Result<u64, End> {
         let recorded = registry::read_member(store, self.member.id).await?;

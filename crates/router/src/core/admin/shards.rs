@@ -1,20 +1,23 @@
 //! Sends operations to the shards of a table whose record the caller has.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use api::{Error, Reason};
 use futures::future::select_ok;
 use model::split::Fate;
 use model::{
-    Consistency, Features, Operation, Progress, Read, Response, ShardId, Table, TableState,
+    Consistency, Features, Operation, Progress, Read, Response, ShardId, Table, TableId, TableState,
 };
 use tokio::time::Instant;
 
 use super::Admin;
+use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::data_nodes::choice::Needs;
 use crate::core::data_nodes::policy::AfterSplit;
 use crate::core::data_nodes::run::{End, Request, Reread, bulk_deadline};
 use crate::core::data_nodes::unexpected_response;
+use crate::core::directory::lost::{not_known_yet, outdated_record};
 use crate::core::directory::{being_deleted, not_found};
 
 /// How many shards are asked whether ZooKeeper has lost a version. One answer is enough.
@@ -77,12 +80,82 @@ fn response_at(end: End) -> Result<Response, Error> {
 
 impl Admin {
     /// Whether the shards have newer features than this record. A new version must not replace
-    /// them: the controller gets them back. A replica may lag, so it answers only if no leader does.
+    /// them: the controller gets them back.
     pub(crate) async fn has_lost_features(
         &self,
         table: &Table,
         deadline: Instant,
     ) -> Result<bool, Error> {
+        let known = self.features_of_shards(table, deadline).await?;
+        if known.version <= table.features.version {
+            return Ok(false);
+        }
+        // After another change, such as that of a scheduled backup, only the caller's record is old.
+        // Its conditional write then fails, and it begins again.
+        let latest = self.directory.look_up(table.name.clone(), deadline).await?;
+        Ok(latest.is_none_or(|it| known.version > it.value.features.version))
+    }
+
+    /// Fails if the shards may have an index or a stream that this record lacks.
+    pub(crate) async fn confirm_features(
+        &self,
+        table: &Table,
+        deadline: Instant,
+    ) -> Result<(), Error> {
+        let has_served = match table.state {
+            TableState::Available => true,
+            TableState::Creating => self
+                .directory
+                .confirm_new(table.id, deadline)
+                .await
+                .is_err(),
+            TableState::Deleting => false,
+        };
+        if has_served
+            && self.features_of_shards(table, deadline).await?.version > table.features.version
+        {
+            return Err(outdated_record());
+        }
+        Ok(())
+    }
+
+    /// Fails if the nodes have a shard that this record lacks, as one from before a recovery does.
+    pub(crate) async fn confirm_shards(
+        &self,
+        table: &Table,
+        deadline: Instant,
+    ) -> Result<(), Error> {
+        let known = Arc::clone(&self.directory.snapshot());
+        let question = Question::replicas(Some(table.id)).before(deadline);
+        let answers = self
+            .data_nodes
+            .ask(Purpose::Report(&known), &known.live, question)
+            .await;
+        for answer in answers.values().flatten() {
+            let running = answer.replicas.iter().map(|it| it.shard);
+            let mut shards = running.chain(answer.quarantined_replicas.iter().map(|it| it.shard));
+            if shards.any(|it| table.fate(it) == Fate::Unknown) {
+                return Err(outdated_record());
+            }
+        }
+        Ok(())
+    }
+
+    /// The error for a table that the directory lacks.
+    pub(crate) fn missing(&self, table: TableId) -> Error {
+        if self.directory.may_return(table) {
+            not_known_yet()
+        } else {
+            gone()
+        }
+    }
+
+    /// A replica may lag, so it answers only if no leader does.
+    async fn features_of_shards(
+        &self,
+        table: &Table,
+        deadline: Instant,
+    ) -> Result<Features, Error> {
         let ask =
             |consistency, deadline| {
                 let shards = table.shards.iter().take(ASKED_SHARDS);
@@ -95,13 +168,7 @@ impl Admin {
             Ok(answer) => answer,
             Err(_) => ask(Consistency::Eventual, deadline).await?,
         };
-        if known.version <= table.features.version {
-            return Ok(false);
-        }
-        // After another change, such as that of a scheduled backup, only the caller's record is old.
-        // Its conditional write then fails, and it begins again.
-        let latest = self.directory.look_up(table.name.clone(), deadline).await?;
-        Ok(latest.is_none_or(|it| known.version > it.value.features.version))
+        Ok(known)
     }
 
     /// The features of a shard, or of a descendant if it has split.

@@ -10,7 +10,6 @@ use tokio::time::Instant;
 
 use super::Error;
 use crate::core::admin::Admin;
-use crate::core::admin::shards::gone;
 use crate::core::directory::TableEntry;
 
 /// The time limit of one small request.
@@ -36,7 +35,7 @@ pub(crate) fn soon() -> Instant {
 /// The table as the directory has it now. Replicas move, so long work must not keep a record.
 pub(crate) fn current(admin: &Admin, table: TableId) -> Result<Arc<TableEntry>, Error> {
     let entry = admin.directory.snapshot().by_id(table).cloned();
-    Ok(entry.ok_or_else(gone)?)
+    Ok(entry.ok_or_else(|| admin.missing(table))?)
 }
 
 /// Whether the operation carries items, so that an early repeat would make a slow link slower.

@@ -9,7 +9,7 @@ use coordination::records::{
     EntryState, MaintenanceRecord, MemberRecord, RouterRecord, RouterSecurity,
 };
 use coordination::{Server, registry};
-use model::{ClusterId, CollectTree as _, Level, NodeId, RouterId, Table, TableState};
+use model::{ClusterId, CollectTree as _, Level, NodeId, RouterId, Table, TableName, TableState};
 use tokio::time::{Instant, timeout_at};
 
 use super::disks;
@@ -31,6 +31,7 @@ use crate::core::data_nodes::describe::Answers;
 use crate::core::directory::{Snapshot, nodes_of, read, unavailable};
 use crate::core::placement::{Cluster, too_many_away};
 use crate::core::session::Session;
+use crate::core::tables::held_names;
 use crate::core::tables::quarantined::{by_table, table_of};
 use crate::core::transaction::counters::{Counters, Counts};
 
@@ -45,6 +46,7 @@ pub(crate) struct Status {
     pub(crate) zookeeper: Vec<Server>,
     pub(crate) homes: Vec<Home>,
     pub(crate) maintenance: Option<MaintenanceRecord>,
+    pub(crate) held_names: Vec<TableName>,
     /// Has the tables.
     pub(crate) snapshot: Arc<Snapshot>,
     pub(crate) shards: Shards,
@@ -142,6 +144,8 @@ pub(crate) async fn status(
     notices.extend(unreadable_indexes(&tables));
     notices.extend(report::notices(admin));
     notices.extend(unlisted(&snapshot, &answers));
+    let held_names = Vec::from_iter(admin.directory.held_names());
+    notices.extend(held_names::notices(admin, &held_names));
     let nodes = cluster.members.into_iter().map(|member| NodeReport {
         is_live: cluster.live.contains(&member.id),
         answer: answers.remove(&member.id).and_then(Result::ok),
@@ -155,6 +159,7 @@ pub(crate) async fn status(
         nodes: nodes.collect(),
         zookeeper,
         homes,
+        held_names,
         maintenance,
         snapshot,
         shards,

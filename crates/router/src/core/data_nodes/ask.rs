@@ -62,6 +62,12 @@ impl Question {
         question
     }
 
+    /// Also for the names of the tables whose replicas run.
+    pub(crate) fn with_names(mut self) -> Self {
+        self.request.with_names = true;
+        self
+    }
+
     /// A slow node gets more than the usual timeout only within half of the time that is left.
     pub(crate) fn before(mut self, deadline: Instant) -> Self {
         self.wait = Wait::Before(deadline);

@@ -291,6 +291,7 @@ impl Database {
         let limit = limit.min(MAX_LIST_PAGE);
         let mut page = list::list(admin, after, limit, call.deadline).await?;
         self.keep_readable(call, &mut page);
+        let mut held = std::mem::take(&mut page.held);
         // The name that ends the page must not be that of another client's table.
         while let Some(hidden) = page.next.take_if(|name| {
             page.tables
@@ -301,6 +302,8 @@ impl Database {
                 page.next = Some(last.value.name.clone());
             } else {
                 page = list::list(admin, hidden.as_str(), MAX_LIST_PAGE, call.deadline).await?;
+                held.retain(|name| *name <= hidden);
+                held.append(&mut page.held);
                 self.keep_readable(call, &mut page);
                 if let Some(last) = limit.checked_sub(1).filter(|_| page.tables.len() > limit) {
                     page.tables.truncate(limit);
@@ -308,7 +311,10 @@ impl Database {
                 }
             }
         }
-        Ok(page)
+        held.retain(|name| {
+            !page.ends_before(name) && call.caller.allows(Right::Read, Some(name.as_str()))
+        });
+        Ok(TablePage { held, ..page })
     }
 
     fn keep_readable(&self, call: Call<'_>, page: &mut TablePage) {

@@ -13,7 +13,7 @@ use super::Database;
 use super::account::{Pass, Subject, Used};
 use super::call::Call;
 use super::gate::{OpenTable, TableRef};
-use crate::core::admin::shards::{gone, progress_in};
+use crate::core::admin::shards::progress_in;
 use crate::core::data_nodes::unexpected_response;
 use crate::core::directory::Routes;
 use crate::core::fresh_index;
@@ -85,7 +85,7 @@ impl Database {
                     self.scan_page(index, scan, consistency, pass).await
                 }
             }
-            None => Err(gone()),
+            None => Err(self.admin.missing(table)),
         }
     }
 

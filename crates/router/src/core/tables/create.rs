@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Wait;
 use crate::core::admin::Admin;
+use crate::core::directory::lost::is_internal;
 use crate::core::directory::{TableEntry, nodes_of, read, unavailable};
 use crate::core::placement::{self, Candidate, home};
 use crate::core::session::Session;
@@ -68,7 +69,7 @@ async fn begin(admin: &Admin, table: &NewTable, deadline: Instant) -> Result<Tab
         check_replicas(replicas, admin.options.allow_single_replica)?;
     }
     let session = admin.sessions.connected()?;
-    let record = record(admin, &session, table);
+    let record = record(admin, &session, table, deadline);
     timeout_at(deadline, record).await.unwrap_or_else(|_| {
         Err(Error::outcome_unknown(format_args!(
             "ZooKeeper did not confirm table {} in time",
@@ -90,7 +91,12 @@ fn check_replicas(replicas: u32, allow_single: bool) -> Result<(), Error> {
 }
 
 /// Chooses the placement and writes the table's record.
-async fn record(admin: &Admin, session: &Session, table: &NewTable) -> Result<Table, Error> {
+async fn record(
+    admin: &Admin,
+    session: &Session,
+    table: &NewTable,
+    deadline: Instant,
+) -> Result<Table, Error> {
     let store = &*session.store;
     let name = &table.name;
     read::sync(store).await.map_err(unavailable)?;
@@ -98,6 +104,12 @@ async fn record(admin: &Admin, session: &Session, table: &NewTable) -> Result<Ta
     loop {
         let existing = registry::find_table(store, name).await;
         if let Some(existing) = existing.map_err(unavailable)? {
+            return Err(taken(&existing));
+        }
+        if !table.id.is_some_and(|id| is_internal(name, id))
+            && !mutant!(HeldNameTaken)
+            && let Some(existing) = admin.directory.confirm_absent(name, deadline).await?
+        {
             return Err(taken(&existing));
         }
         let cluster = registry::read_cluster(store).await.map_err(unavailable)?;
@@ -252,7 +264,13 @@ async fn available(
             Some((TableState::Available, entry)) => return Ok(entry),
             Some((TableState::Creating, _)) => known = true,
             Some((TableState::Deleting, _)) => return Err(deleted(name)),
-            None if known => return Err(deleted(name)),
+            None if known => {
+                let found = admin.directory.confirm_absent(name, deadline).await;
+                let found = found.map_err(|error| Error::outcome_unknown(error.message))?;
+                if found.is_none_or(|it| it.value.id != id) {
+                    return Err(deleted(name));
+                }
+            }
             None => {}
         }
         if timeout_at(deadline, changes.changed()).await.is_err() {

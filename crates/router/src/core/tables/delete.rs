@@ -64,7 +64,7 @@ pub(crate) async fn gone(
     let mut changes = admin.directory.changes();
     // The directory may not know a new table yet. After the look-up, a missing table is removed or
     // unreadable.
-    let found = admin.directory.look_up(name.clone(), deadline).await;
+    let found = admin.directory.read_listed(name.clone(), deadline).await;
     let mut known = found
         .err()
         .is_none_or(|error| error.reason == Reason::Corruption);

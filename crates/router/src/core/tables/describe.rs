@@ -84,8 +84,13 @@ pub(crate) async fn find(
 
 async fn look_up(admin: &Admin, name: &TableName, deadline: Instant) -> Found {
     admin.sessions.connected()?;
-    let deadline = admin.store_deadline(deadline);
-    admin.directory.look_up(name.clone(), deadline).await
+    let listed = admin
+        .directory
+        .read_listed(name.clone(), admin.store_deadline(deadline));
+    match listed.await? {
+        None => Box::pin(admin.directory.find_unlisted(name, deadline)).await,
+        found => Ok(found),
+    }
 }
 
 pub(crate) async fn describe(admin: &Admin, table: &Table, deadline: Instant) -> TableReport {

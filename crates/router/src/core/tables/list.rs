@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use api::Error;
+use api::{Error, Reason};
 use model::TableName;
 use model::limits::MAX_LIST_PAGE;
 use tokio::time::{Instant, timeout_at};
@@ -19,6 +19,15 @@ pub(crate) struct TablePage {
     pub(crate) next: Option<TableName>,
     /// Why the page may be outdated, or empty.
     pub(crate) outdated: String,
+    /// The held names in the page's range, sorted.
+    pub(crate) held: Vec<TableName>,
+}
+
+impl TablePage {
+    /// Whether a name belongs to a later page.
+    pub(crate) fn ends_before(&self, name: &TableName) -> bool {
+        self.next.as_ref().is_some_and(|next| next < name)
+    }
 }
 
 /// Lists up to `limit` tables, and at most [`MAX_LIST_PAGE`], whose names follow `after`.
@@ -30,12 +39,49 @@ pub(crate) async fn list(
 ) -> Result<TablePage, Error> {
     let limit = limit.min(MAX_LIST_PAGE);
     match page(admin, after, limit, deadline).await {
-        Ok(page) => Ok(page),
+        Ok(page) => with_lost_tables(admin, page, after, limit, deadline).await,
         Err(error) => {
             let (snapshot, reason) = admin.directory.remembered(error)?;
-            Ok(remembered_page(&snapshot, after, limit, reason))
+            let mut page = remembered_page(&snapshot, after, limit, reason);
+            admin.directory.await_census(Instant::now()).await?;
+            let mut held = admin.directory.possible_names();
+            held.retain(|it| snapshot.by_name(it.as_str()).is_none());
+            held.retain(|it| it.as_str() > after && !page.ends_before(it));
+            page.held.extend(held);
+            Ok(page)
         }
     }
+}
+
+/// Adds the names that are held, and the tables that have returned since the page was read.
+async fn with_lost_tables(
+    admin: &Admin,
+    mut page: TablePage,
+    after: &str,
+    limit: usize,
+    deadline: Instant,
+) -> Result<TablePage, Error> {
+    admin.directory.await_census(deadline).await?;
+    let deadline = admin.store_deadline(deadline);
+    for name in admin.directory.possible_names() {
+        if name.as_str() <= after || page.ends_before(&name) {
+            continue;
+        }
+        let Err(position) = page.tables.binary_search_by(|it| it.value.name.cmp(&name)) else {
+            continue;
+        };
+        match admin.directory.confirm_absent(&name, deadline).await {
+            Ok(Some(entry)) => page.tables.insert(position, entry),
+            Err(error) if error.reason == Reason::CoordinationUnavailable => page.held.push(name),
+            // A damaged record must not hide the others.
+            Ok(None) | Err(_) => {}
+        }
+    }
+    if page.tables.len() > limit {
+        page.tables.truncate(limit);
+        page.next = page.tables.last().map(|it| it.value.name.clone());
+    }
+    Ok(page)
 }
 
 async fn page(
@@ -65,6 +111,7 @@ fn remembered_page(snapshot: &Snapshot, after: &str, limit: usize, outdated: Str
         next: last.map(|table| table.value.name.clone()),
         tables,
         outdated,
+        held: Vec::new(),
     }
 }
 
@@ -90,5 +137,6 @@ async fn read_page(
         tables,
         next,
         outdated: String::new(),
+        held: Vec::new(),
     })
 }

@@ -10,6 +10,7 @@
 //! | a record in state `deleting` | deleted, once its archive has the last writes |
 //! | another record | exists |
 //! | no record, but a note of the deletion | deleted |
+//! | no record, and the table [may return](crate::core::directory::lost) | unclear |
 //! | no record, and no node has a replica | deleted, if too few nodes are silent to hold a majority of a shard |
 //! | anything else | unclear |
 
@@ -66,6 +67,12 @@ impl Transactions {
 
     /// Whether no data node has a replica of the table. Tolerates [`SILENT`] nodes.
     async fn nobody_has(&self, session: &Session, table: TableId) -> Result<bool, registry::Error> {
+        // After a loss, ZooKeeper may not know the nodes that have it.
+        // It can return even if its name was freed.
+        let is_lost = self.directory.lost.borrow().tables.contains_key(&table);
+        if is_lost || self.directory.may_return(table) {
+            return Ok(false);
+        }
         let members = read_members(&*session.store).await?;
         if !members.unreadable.is_empty() {
             return Ok(false);

@@ -119,8 +119,13 @@ impl Transactions {
         } else {
             format!("the table with the id {table} is not listed, and not known to be deleted")
         };
+        let reason = if !deleted && self.directory.may_return(table) {
+            Reason::CoordinationUnavailable
+        } else {
+            Reason::TableNotFound
+        };
         Failure {
-            error: Error::new(Reason::TableNotFound, message),
+            error: Error::new(reason, message),
             deleted,
         }
     }

@@ -30,10 +30,15 @@ impl Service {
         let now_millis = self.database.now_millis();
         if let Some(name) = &list.table {
             let table = self.find(call, name, Right::Read).await?;
+            if let Some(table) = &table
+                && table.value.features.stream().is_none()
+            {
+                self.confirm_features(call, table).await?;
+            }
             let tables = table.iter().map(|table| &table.value);
             return Ok(list.response_in(tables, region, now_millis).into());
         }
-        let (tables, _) = self.visible_tables(call, "", usize::MAX).await?;
+        let tables = self.all_tables(call).await?;
         let tables = tables.iter().map(|table| &table.value);
         Ok(list.response_in(tables, region, now_millis).into())
     }
@@ -108,7 +113,8 @@ impl Service {
     ) -> Result<Vec<u8>, Failure> {
         let found = self.find_stream(&get.name, call).await;
         let (table, stream) = found.map_err(|failure| failure.map(GetShardIterator::explain))?;
-        let (shard, link) = get.shard(&table.value, &stream)?;
+        let shard = get.shard(&table.value, &stream);
+        let (shard, link) = self.confirm_shard(shard, &table, call).await?;
         let (log, strong) = ((&table, shard), Consistency::Strong);
         let progress = if let Some(link) = link {
             let found = self
@@ -162,7 +168,8 @@ impl Service {
             Some((stream, table)) => (table, stream),
             None => self.find_stream(&get.name, call).await?,
         };
-        get.check_shard(&table.value, &stream)?;
+        let checked = get.check_shard(&table.value, &stream);
+        self.confirm_shard(checked, &table, call).await?;
         let (shard, range) = ((&table, get.shard), (get.after, get.limit));
         let (database, part) = (&self.database, (stream.id, get.link));
         let (page, proof) = if get.consistency == Some(Consistency::Strong) {
@@ -184,8 +191,25 @@ impl Service {
     ) -> Result<(OpenTable, Stream), Failure> {
         let table = self.find(call, &name.table, Right::Read).await?;
         let table = table.ok_or_else(|| name.not_found())?;
-        let stream = name.find(&table.value, self.database.now_millis())?;
-        Ok((table, stream))
+        let stream = name.find(&table.value, self.database.now_millis());
+        if stream.is_err() {
+            self.confirm_features(call, &table).await?;
+        }
+        Ok((table, stream?))
+    }
+
+    /// Passes on a look-up of a stream's shard, unless it has failed because the record is old.
+    async fn confirm_shard<T>(
+        &self,
+        found: Result<T, ::dynamodb::Error>,
+        table: &OpenTable,
+        call: Call<'_>,
+    ) -> Result<T, Failure> {
+        if found.is_err() {
+            let admin = self.database.admin_of(call, table)?;
+            Box::pin(admin.confirm_shards(&table.value, call.deadline)).await?;
+        }
+        Ok(found?)
     }
 
     async fn progress(

@@ -19,7 +19,7 @@ use super::{Context, Service};
 use crate::core::admin::Admin;
 use crate::core::database::call::Call;
 use crate::core::database::gate::OpenTable;
-use crate::core::directory::{TableEntry, unavailable};
+use crate::core::directory::{TableEntry, lost, unavailable};
 use crate::core::tables::create::{self, NewTable};
 use crate::core::tables::{Wait, settings};
 use crate::work::backups::deletion::HELD_BY_BACKUP;
@@ -50,9 +50,12 @@ impl Service {
             }
             OnTables::List(list) => {
                 let after = list.after.as_ref().map_or("", TableName::as_str);
-                let (tables, has_more) = self.visible_tables(call, after, list.limit).await?;
-                let mut names = tables.iter().map(|table| &table.value.name);
-                ListTables::response(names.clone(), names.next_back().filter(|_| has_more))
+                let (tables, mut names) = self.visible_tables(call, after, list.limit).await?;
+                names.extend(tables.iter().map(|table| table.value.name.clone()));
+                names.sort_unstable();
+                let has_more = names.len() > list.limit;
+                names.truncate(list.limit);
+                ListTables::response(names.iter(), names.last().filter(|_| has_more))
             }
             OnTables::UpdateTimeToLive(update) => {
                 let change = |table: &mut Table| update.apply(&mut table.features, now());
@@ -194,7 +197,7 @@ impl Service {
             let table = self.existing(call, name).await?;
             return Ok(list.response([&table.value]));
         }
-        let (tables, _) = self.visible_tables(call, "", usize::MAX).await?;
+        let tables = self.all_tables(call).await?;
         Ok(list.response(tables.iter().map(|it| &it.value)))
     }
 
@@ -303,14 +306,24 @@ impl Service {
         }
     }
 
-    /// Up to `limit` tables after a name, and whether there are more. Hidden tables are left out,
-    /// and an access key for some tables does not see the others.
-    pub(super) async fn visible_tables(
+    /// All tables that the caller may see. Fails while one of them is lost.
+    pub(super) async fn all_tables(&self, call: Call<'_>) -> Result<Vec<Arc<TableEntry>>, Failure> {
+        let (tables, held) = self.visible_tables(call, "", usize::MAX).await?;
+        match held.first() {
+            Some(name) => Err(lost::held(name).into()),
+            None => Ok(tables),
+        }
+    }
+
+    /// More than `limit` tables after a name if there are so many, and the held names among them.
+    /// Hidden tables are left out, and an access key for some tables does not see the others.
+    async fn visible_tables(
         &self,
         call: Call<'_>,
         after: &str,
         limit: usize,
-    ) -> Result<(Vec<Arc<TableEntry>>, bool), Failure> {
+    ) -> Result<(Vec<Arc<TableEntry>>, Vec<TableName>), Failure> {
+        let mut held = Vec::new();
         let is_visible = |entry: &Arc<TableEntry>| !entry.value.is_hidden();
         let (mut tables, mut after) = (Vec::new(), Some(after.to_owned()));
         while let Some(name) = after.filter(|_| tables.len() <= limit) {
@@ -319,11 +332,20 @@ impl Service {
                 .list_tables(call, &name, limit.saturating_add(1))
                 .await?;
             tables.extend(page.tables.into_iter().filter(is_visible));
+            held.extend(page.held);
             after = page.next.map(String::from);
         }
-        let has_more = tables.len() > limit;
-        tables.truncate(limit);
-        Ok((tables, has_more))
+        Ok((tables, held))
+    }
+
+    /// Must come before any answer that a table lacks an index or a stream.
+    pub(super) async fn confirm_features(
+        &self,
+        call: Call<'_>,
+        table: &OpenTable,
+    ) -> Result<(), Failure> {
+        let admin = self.database.admin_of(call, table)?;
+        Ok(Box::pin(admin.confirm_features(&table.value, call.deadline)).await?)
     }
 
     /// The table with the current sizes of itself and its indexes.
@@ -386,7 +408,12 @@ impl Service {
                 TableState::Deleting => return Err(table::being_deleted(name).into()),
             }
             let mut next = entry.value.clone();
-            change(&mut next)?;
+            if let Err(error) = change(&mut next) {
+                if error.exception == Exception::ResourceNotFound {
+                    admin.confirm_features(&entry.value, call.deadline).await?;
+                }
+                return Err(error.into());
+            }
             if next == entry.value {
                 let unchanged = TableEntry::clone(&entry);
                 return Ok((entry, unchanged));

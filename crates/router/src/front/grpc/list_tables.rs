@@ -20,7 +20,10 @@ pub(crate) async fn list_tables(
     database
         .judge(call, || Ok(vec![Need::of_list_tables()]))
         .await?;
-    let page = database.list_tables(call, &request.after, limit).await?;
+    let mut page = database.list_tables(call, &request.after, limit).await?;
+    if page.outdated.is_empty() && !page.held.is_empty() {
+        "ZooKeeper has lost tables that may return, see status".clone_into(&mut page.outdated);
+    }
     Ok(ListTablesResponse {
         tables: page
             .tables
@@ -29,6 +32,7 @@ pub(crate) async fn list_tables(
             .collect(),
         next: page.next.map(String::from).unwrap_or_default(),
         outdated: page.outdated,
+        held_names: page.held.into_iter().map(String::from).collect(),
         cluster_id: database
             .sessions
             .cluster()

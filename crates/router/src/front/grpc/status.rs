@@ -139,6 +139,7 @@ fn places(database: &Database, status: &Status) -> StatusResponse {
     StatusResponse {
         zones: zones.collect(),
         homes: homes.collect(),
+        held_names: status.held_names.iter().map(ToString::to_string).collect(),
         revoked_keys: keyring.map_or(0, |it| it.revoked().len() as u32),
         maintenance: status.maintenance.clone().map(|it| Maintenance {
             owner: it.owner,

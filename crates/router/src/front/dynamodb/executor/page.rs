@@ -30,6 +30,9 @@ impl Executor<'_> {
         if call.caller.has_policies() {
             check_indexes(name.as_str(), &known.value.features, &latest.value.features)?;
         }
+        if plan(&latest.value).is_err() {
+            self.service.confirm_features(call, &latest).await?;
+        }
         Ok((latest.clone(), plan(&latest.value)?))
     }
 
