@@ -10,12 +10,13 @@
 //! * in some runs, which replica is replaced by a new one.
 //!
 //! After every step all [`invariants`](crate::invariants) are checked. At the end all faults are
-//! repaired, and the group must converge.
+//! repaired, and the group must converge. [`degraded`] demands progress while faults last.
 //!
 //! * `RAFT_SEED=17 cargo test -p raft --test raft cluster` runs one seed of each kind.
 //!   `RAFT_TRACE=1` prints all events.
 //! * `RAFT_SEEDS=1000` sets the number of seeds.
 
+mod degraded;
 mod exhaustive;
 mod faults;
 #[cfg(feature = "mutants")]

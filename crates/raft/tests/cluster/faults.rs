@@ -243,6 +243,10 @@ impl Cluster {
                 node.flush();
             })?;
         }
+        self.finish_reads_and_transfers()
+    }
+
+    pub(super) fn finish_reads_and_transfers(&mut self) -> Result<(), String> {
         while !self.fetches.is_empty() {
             self.answer_fetch(0)?;
         }

@@ -7,7 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use mutants::Mutant;
 
 use super::runs::{run, run_changing};
-use super::{Fault, reads};
+use super::{Fault, degraded, reads};
 
 /// The maximum number of seeds until a mutant must be detected. Groups of 3 and 5 alternate.
 const SEEDS: u64 = 300;
@@ -54,6 +54,11 @@ fn stale_read(seed: u64) -> Option<String> {
     reason.filter(|reason| reason.contains("Linearizable reads"))
 }
 
+fn standstill(seed: u64) -> Option<String> {
+    let reason = degraded::run(seed).err();
+    reason.filter(|reason| reason.contains("no progress"))
+}
+
 macro_rules! caught {
     ($run:ident: $($test:ident: $mutant:ident,)*) => {$(
         #[test]
@@ -91,6 +96,11 @@ caught! { stale_read:
     an_old_echo_in_a_voucher_s_quorum: OldEchoVouches,
     an_expired_promise_in_a_voucher_s_quorum: ExpiredPromiseVouches,
     a_vouched_read_at_the_handed_index: VouchedAtHanded,
+}
+
+caught! { standstill:
+    a_leader_that_waits_for_an_unfit_follower_to_apply: UnfitFollowerMustApply,
+    a_damaged_follower_that_gets_no_entries: DamagedFollowerStarves,
 }
 
 caught! { same_members_later:

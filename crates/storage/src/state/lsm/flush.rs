@@ -139,6 +139,9 @@ impl Shared {
     }
 
     pub(super) fn install_flush(&self, sealed: &Sealed, tables: &[Arc<Table>]) -> Result<(), Stop> {
+        if mutant!(JournalRemovedWithoutList) {
+            self.remove_journals(sealed).map_err(Stop::Failed)?;
+        }
         self.commit(&[], tables, |tree| {
             tree.runs.push(tables.to_vec());
             (tree.flushed, tree.journal) = (Some(sealed.last_batch), sealed.next_journal);

@@ -1,9 +1,11 @@
-//! Compares a store with a map, under random batches, drops, crashes and [faults of the disk](faults).
+//! Compares a store with a map, under random batches, drops, crashes, [faults of the disk](faults)
+//! and [refused writes](refusals).
 //!
 //! The store has no threads. The seed steps the start and the end of each flush and merge, and the
 //! ranges of a merge take turns, so a failure repeats. `STORE_SEEDS=100..200` chooses other seeds.
 
 mod faults;
+mod refusals;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -38,6 +40,8 @@ struct World {
     merge: Option<Merged>,
     compactor: Compactor,
     has_bad_disk: bool,
+    /// The store restarts at the end of this step.
+    must_restart: bool,
     /// Damaged tables, with their right content.
     spoilt: BTreeMap<PathBuf, Bytes>,
     /// What files have had, which a stale sector can bring back.
@@ -74,6 +78,7 @@ impl World {
             merge: None,
             compactor: Compactor::default(),
             has_bad_disk: seed % 2 == 1,
+            must_restart: false,
             spoilt: BTreeMap::new(),
             remains: Vec::new(),
             history: vec![Default::default()],
@@ -200,23 +205,26 @@ impl World {
         self.flush = match self.flush.take() {
             None => Some((shared.seal().unwrap(), None)),
             Some((sealed, None)) => {
-                let tables = shared.write_flush(&sealed).unwrap();
-                Some((sealed, Some(tables)))
+                let tables = self.despite_refusals(shared, || shared.write_flush(&sealed));
+                Some((sealed, tables))
             }
             Some((sealed, Some(tables))) => {
-                shared.install_flush(&sealed, &tables).unwrap();
-                None
+                let done = self.despite_refusals(shared, || shared.install_flush(&sealed, &tables));
+                done.is_none().then_some((sealed, None))
             }
         };
     }
 
     fn step_merge(&mut self, shared: &Shared) {
         if let Some(merged) = self.merge.take() {
-            shared.install_merge(merged).unwrap();
+            self.despite_refusals(shared, || shared.install_merge(merged));
             return self.assert_order();
         }
-        let merge = match self.random.random_range(0..8) {
-            0 => return shared.remove_hidden().unwrap(),
+        let merge = match self.random.random_range(0..10) {
+            0 => {
+                self.despite_refusals(shared, || shared.remove_hidden());
+                None
+            }
             1 | 2 => self.compactor.next_rewrite(shared),
             3 => {
                 let version = shared.views.version();
@@ -226,13 +234,13 @@ impl World {
                     .choose(&mut self.random)
                     .map(|(run, at, _)| Merge::rewrite(run, at))
             }
+            4 | 5 => self.any_group(shared),
             _ => self.compactor.plan(shared).merge,
         };
-        match merge.map(|it| {
-            shared.write_merge(it, self.random.random_range(2000..20_000), &Pace::default())
-        }) {
-            Some(Err(Stop::Interrupted)) if self.has_bad_disk => {}
-            merged => self.merge = merged.map(Result::unwrap),
+        if let Some(merge) = merge {
+            let table_bytes = self.random.random_range(2000..20_000);
+            let write = || shared.write_merge(merge, table_bytes, &Pace::default());
+            self.merge = self.despite_refusals(shared, write);
         }
     }
 
@@ -270,7 +278,12 @@ impl World {
         let options = LsmOptions {
             least_memtable_bytes: 1 << 10,
             most_memtable_bytes: self.random.random_range(1..12) << 10,
-            most_table_bytes: 16 << 10,
+            // Small tables can move down in groups.
+            most_table_bytes: if self.random.random_ratio(1, 4) {
+                1 << 10
+            } else {
+                16 << 10
+            },
             // A cache would hide the bad blocks.
             cache_bytes: if self.has_bad_disk { 0 } else { 1 << 20 },
             merge_threads: [1, 3, 3, 8][self.history.len() % 4],
@@ -389,6 +402,10 @@ impl World {
             self.note_remains();
         }
         while shared.release() {}
+        drop(shared);
+        if std::mem::take(&mut self.must_restart) {
+            self.restart();
+        }
     }
 
     /// Without keys, no file, drop or hole is left.
@@ -445,9 +462,11 @@ fn the_model_notices_each_broken_rule() {
         Mutant("ForeignBlockBelieved"),
         Mutant("HoleNotAsked"),
         Mutant("JournalGapIgnored"),
+        Mutant("JournalRemovedWithoutList"),
         Mutant("LastPartitionSkipped"),
         Mutant("MarkerForWideRange"),
         Mutant("MergeSkipsError"),
+        Mutant("MovedTableRemoved"),
         Mutant("NewestRunsGoDown"),
         Mutant("NumbersIgnoreList"),
         Mutant("ReplayKeepsFirstRange"),
@@ -455,6 +474,7 @@ fn the_model_notices_each_broken_rule() {
         Mutant("StaleHalfWins"),
         Mutant("StartRemovesBeforeReplay"),
         Mutant("TableRemovedUnderScan"),
+        Mutant("TablesRemovedWithoutList"),
         Mutant("UncachedBlockSkipped"),
         Mutant("UnmarkedTableSkipped"),
         Mutant("UnreadableMarkerSkips"),
