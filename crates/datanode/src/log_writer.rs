@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use storage::log::{Log, LogError, Record};
+use storage::log::{Log, LogError, Reclaim, Record};
 
 use crate::worker::LogWrite;
 
@@ -64,6 +64,11 @@ impl LogWriter {
             self.log.sync()?;
         }
         Ok(tickets)
+    }
+
+    /// See [`Log::reclaim`].
+    pub fn reclaim(&mut self) -> Result<Reclaim, LogError> {
+        self.log.reclaim()
     }
 
     /// See [`Log::written_bytes`].

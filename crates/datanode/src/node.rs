@@ -13,6 +13,7 @@
 //! | `leftovers` | removes keys that no replica uses |
 //! | `catch_up` | finds out when the replicas have caught up after a start |
 //! | `space` | watches the free disk space |
+//! | `reclaimer` | lets the log free space without writes |
 //! | `sampler` | measures how the node uses its disk |
 //! | `clock_check` | compares the wall clock with those of other nodes |
 //! | `stepping_aside` | finds out whether a stuck node may leave the cluster |
@@ -29,6 +30,7 @@ mod leftovers;
 mod original;
 mod parents;
 mod plan;
+mod reclaimer;
 mod reconciler;
 mod recovery;
 mod replicas;

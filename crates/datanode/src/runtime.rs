@@ -48,7 +48,7 @@ use std::sync::mpsc::{Sender, channel};
 use environment::{Environment, Running, Stage};
 use locks::Mutex;
 use model::NodeId;
-use storage::log::{Log, Record};
+use storage::log::{Log, Reclaim, Record};
 use storage::state::StateStore;
 
 use self::alarm::Guarded;
@@ -194,11 +194,18 @@ impl Runtime {
     /// Makes records durable that belong to no worker: those about created and destroyed replicas.
     pub async fn write_log(&self, records: Vec<Record>) -> Result<(), String> {
         let (done, wait) = tokio::sync::oneshot::channel();
-        let _ = self.log.send(Some(LogWork {
+        let _ = self.log.send(Some(LogWork::Write {
             job: LogJob::Own(records),
             done: Some(done),
         }));
         wait.await.map_err(|_| "the log has failed".to_owned())
+    }
+
+    /// Takes one step of [`Log::reclaim`]. Returns `None` if the log has failed or stopped.
+    pub(crate) async fn reclaim_log(&self) -> Option<Reclaim> {
+        let (done, wait) = tokio::sync::oneshot::channel();
+        let _ = self.log.send(Some(LogWork::Reclaim(done)));
+        wait.await.ok()
     }
 
     /// Stops the stages and waits for them. They first finish the work that was already queued.

@@ -27,6 +27,7 @@
 //! | `record`, `batch`, `segment`, `files` | the format on disk, from the innermost part to the outermost |
 //! | `terms`, `usage`, `group`, `index` | the state in memory: the position of each record, not its content |
 //! | `admit`, `writer`, `forward` | writing: checks, batches and syncs, and copying records out of old segments |
+//! | `reclaim` | freeing space while no batches arrive |
 //! | `scan`, `recover` | recovery: distinguishing torn from damaged data, replay, making the tail durable |
 //! | `directory`, `salvage` | limiting damage to the groups whose records it hit |
 //! | `reader` | reading entries for lagging followers |
@@ -52,7 +53,7 @@
 //! segment, for example an idle group's vote, or entries that a follower lacks. The log then writes
 //! them again at its end, in limited portions together with new batches. The position of such a
 //! copy doesn't matter: it only states what was already true when it was written, and the records
-//! that invalidate it come later.
+//! that invalidate it come later. Without new batches, [`Log::reclaim`] does this work.
 //!
 //! Segments are preallocated. While batches are small, blocks are filled with zeros shortly before
 //! their first use, so that a sync has no metadata to write. Released segments are reused.
@@ -75,6 +76,7 @@ mod forward;
 mod group;
 mod index;
 mod reader;
+mod reclaim;
 mod record;
 mod recover;
 mod salvage;
@@ -89,6 +91,7 @@ use model::ShardId;
 
 pub use error::LogError;
 pub use reader::{LogReader, Read};
+pub use reclaim::Reclaim;
 pub use writer::Log;
 
 /// One entry of a group's Raft log.

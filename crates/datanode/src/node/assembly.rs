@@ -20,6 +20,7 @@ use watchdog::tasks::{restarting, spawn_owned, spawn_owned_on};
 use super::clock_check::ClockCheck;
 use super::data_dir::DataDir;
 use super::holes::HoleWatcher;
+use super::reclaimer::Reclaimer;
 use super::reconciler::{LastKnown, Reconciler};
 use super::replicas::{Hands, Replicas, SharedReplicas};
 use super::sampler::Sampler;
@@ -245,6 +246,7 @@ impl Common {
             quarantined: self.tasks.quarantined.clone(),
             health: self.health.clone(),
             room: Arc::default(),
+            has_reserve: Arc::default(),
             takes_snapshots: Arc::new(AtomicBool::new(true)),
             disk: watch::Sender::new(None),
         }
@@ -261,7 +263,7 @@ impl Common {
             clock: environment.clock.clone(),
             offload: environment.offload,
             scheduler: environment.scheduler.clone(),
-            clocks: locks::Mutex::default(),
+            told: locks::Mutex::default(),
             comparing: tokio::sync::Mutex::default(),
             backfilling: tokio::sync::Semaphore::new(Links::BACKFILL_STEPS),
             limits: crate::upkeep::FeedLimits::default(),
@@ -302,7 +304,7 @@ impl Common {
     fn start_background(
         &self,
         watcher: Watcher,
-        runtime: &Runtime,
+        runtime: &Arc<Runtime>,
         service: &Service,
         replicas: SharedReplicas,
         leftovers: BTreeSet<ShardId>,
@@ -350,7 +352,12 @@ impl Common {
             workers: self.workers.clone(),
             failed: self.failed.clone(),
         };
+        let reclaimer = Reclaimer {
+            runtime: runtime.clone(),
+            space: watcher.clone(),
+        };
         self.start_loop("the check of free space", watcher, Watcher::run);
+        self.start_loop("shrinking the log", reclaimer, Reclaimer::run);
         self.start_loop(upkeep::TASK, links.clone(), upkeep::run);
         self.start_loop("the check of the clock", clock_check, ClockCheck::run);
         self.start_loop(

@@ -7,7 +7,8 @@
 //! | less than [`Limits::streams`] | as a leader, shortens the streams that get new records, because a deletion copies its item there |
 //! | less than [`Limits::growth`] | as a leader, refuses operations that add data with `STORAGE_FULL`; accepts no snapshots. Reads, deletions and operations that end a transaction continue |
 //! | less than [`Limits::entries`] | as a follower, also accepts no entries from any leader. Reads continue |
-//! | less than [`Limits::reserve`] at its start | deletes the *reserve*, a file that exists only for this purpose, so that it can start. It creates the file again once there is enough space |
+//! | less than [`Limits::reserve`] at its start | deletes the *reserve*, a file that only holds space, so that it can start. It creates the file again once there is enough space |
+//! | less than the log needs to [shrink](super::reclaimer) | also deletes the reserve, if the log then frees much more |
 //!
 //! The state store's compaction leaves a segment's worth of space free. If it has lacked space for
 //! long, the store is *starved*, and the node acts as on a full disk.
@@ -75,6 +76,9 @@ const SEGMENT_TO_ENTRIES: u64 = 8;
 const SEGMENT_TO_SMALL: u64 = 16;
 /// The file that is deleted to make space for a start.
 const RESERVE: &str = "reserve";
+/// The log gets the reserve only if it then frees this many times as much. That covers its spare
+/// segments and a new reserve.
+const RESERVE_GAIN: u64 = 4;
 
 /// Limits for the free space, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,6 +116,16 @@ impl Limits {
     /// With this much free space, the node can create its reserve, and the store can compact.
     fn beyond_reserve(&self) -> u64 {
         2 * self.reserve
+    }
+
+    /// Whether the node keeps no extra log with this much free space.
+    fn ends_catch_up(&self, free: u64) -> bool {
+        free / 2 < self.growth
+    }
+
+    /// Whether to delete the reserve for a log that lacks `missing` bytes to free `surplus` ones.
+    fn lends_reserve(&self, missing: u64, surplus: u64) -> bool {
+        missing <= self.reserve && surplus >= RESERVE_GAIN * self.reserve
     }
 
     /// By how many bytes the streams may grow before they shrink.
@@ -187,6 +201,8 @@ pub(super) struct Watcher {
     pub(super) health: watch::Sender<Health>,
     /// What the workers were last told.
     pub(super) room: Arc<Mutex<Room>>,
+    /// Whether the reserve is known to exist.
+    pub(super) has_reserve: Arc<AtomicBool>,
     /// Whether the node accepts snapshots.
     pub(super) takes_snapshots: Arc<AtomicBool>,
     /// For the controller, which chooses the nodes for new replicas.
@@ -195,11 +211,11 @@ pub(super) struct Watcher {
 
 impl Watcher {
     pub(super) async fn run(self) -> Infallible {
-        let mut reserved = false;
         let mut behind = BTreeMap::new();
         loop {
             let (storage, dir, limits) = (self.storage.clone(), self.dir.clone(), self.limits);
             let store = self.store.clone();
+            let has_reserve = self.has_reserve.clone();
             let (log, budget) = (self.log.clone(), self.workers.log_budget.clone());
             let looked = self.offload.run(move || {
                 let space = storage.space(&dir)?;
@@ -207,19 +223,20 @@ impl Watcher {
                 let segment_bytes = log.segment_bytes();
                 budget
                     .lock()
-                    .set_disk(segment_bytes, space.free / 2 < limits.growth);
+                    .set_disk(segment_bytes, limits.ends_catch_up(space.free));
                 let has_room = space.free >= limits.beyond_reserve();
-                let reserved = reserved || has_room && reserve(&*storage.disk(), &dir, limits);
-                io::Result::Ok((space, reserved, store.is_starved()))
+                if has_room && !has_reserve.load(Ordering::Relaxed) {
+                    has_reserve.store(reserve(&*storage.disk(), &dir, limits), Ordering::Relaxed);
+                }
+                io::Result::Ok((space, store.is_starved()))
             });
             // If the free space is unknown, assume that there is enough.
-            if let Ok(Ok((Space { total, free }, now_reserved, is_starved))) = looked.await {
+            if let Ok(Ok((Space { total, free }, is_starved))) = looked.await {
                 self.disk.send_replace(Some(internal::Disk {
                     size_bytes: total,
                     free_bytes: free,
                     room_bytes: free.saturating_sub(limits.replicas),
                 }));
-                reserved = now_reserved;
                 let board = self.readers.board();
                 board.stalls.step(Check::Space);
                 let (allowance, is_short) = (limits.stream_allowance(free), free < limits.streams);
@@ -236,6 +253,29 @@ impl Watcher {
             self.report();
             tokio::time::sleep(INTERVAL).await;
         }
+    }
+
+    /// Whether the free space was below any of the limits at the last check.
+    pub(super) fn is_limited(&self) -> bool {
+        let limits = self.limits;
+        let free = self.disk.borrow().as_ref().map(|it| it.free_bytes);
+        free.is_some_and(|it| it < limits.replicas.max(limits.streams) || limits.ends_catch_up(it))
+    }
+
+    /// Deletes the reserve if [that is worthwhile](Limits::lends_reserve). Returns whether it did.
+    pub(super) async fn lend_reserve(&self, missing: u64, surplus: u64) -> bool {
+        if !self.limits.lends_reserve(missing, surplus) {
+            return false;
+        }
+        let (disk, dir) = (self.storage.disk(), self.dir.clone());
+        let has_reserve = self.has_reserve.clone();
+        let removed = self.offload.run(move || {
+            disk.remove(&dir.join(RESERVE))?;
+            has_reserve.store(false, Ordering::Relaxed);
+            tracing::warn!("the disk is full, using the reserved space to shrink the log");
+            disk.sync_dir(&dir)
+        });
+        matches!(removed.await, Ok(Ok(())))
     }
 
     /// Reports replicas that stay behind. Returns at how many checks in a row each one was.
@@ -365,6 +405,14 @@ mod tests {
             room = limits.room(free, room);
             assert_eq!(room, Room { growth, entries }, "{free}");
         }
+    }
+
+    #[test]
+    fn the_log_gets_the_reserve_only_if_that_suffices_and_comes_back() {
+        let limits = Limits::new(u64::MAX, 1000, None);
+        assert!(limits.lends_reserve(1000, 4000));
+        assert!(!limits.lends_reserve(1001, 4000));
+        assert!(!limits.lends_reserve(1, 3999));
     }
 
     #[test]

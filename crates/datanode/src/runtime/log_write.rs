@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use environment::{Clock, Scheduler, Stage, Step, Wait};
 use locks::Mutex;
+use storage::log::{LogError, Reclaim};
 use tokio::sync::oneshot;
 
 use super::queue::{Gathered, Next, gather, next};
@@ -22,10 +23,23 @@ const SYNC_BYTES: usize = 64 << 20;
 const LONG_SYNC_BYTES: usize = 512 << 10;
 const LONG_SYNC_MILLIS: u64 = 5;
 
-pub(super) struct LogWork {
-    pub(super) job: LogJob,
-    /// Notified when the records are durable. Workers get an input instead.
-    pub(super) done: Option<oneshot::Sender<()>>,
+pub(super) enum LogWork {
+    Write {
+        job: LogJob,
+        /// Notified when the records are durable. Workers get an input instead.
+        done: Option<oneshot::Sender<()>>,
+    },
+    /// One step to free space. It follows the writes that have gathered with it.
+    Reclaim(oneshot::Sender<Reclaim>),
+}
+
+impl LogWork {
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Write { job, .. } => job.bytes(),
+            Self::Reclaim(_) => 0,
+        }
+    }
 }
 
 /// See the [module](self).
@@ -47,11 +61,11 @@ impl Stage for LogWrite {
 
     fn step(&mut self, wait: Wait) -> Step {
         let Gathered { work, ended } = match next(&self.queue, wait) {
-            Next::One(first) => gather(&self.queue, first, SYNC_BYTES, |work| work.job.bytes()),
+            Next::One(first) => gather(&self.queue, first, SYNC_BYTES, LogWork::bytes),
             Next::Nothing => return Step::Idle,
             Next::Closed => return Step::Ended,
         };
-        if !work.is_empty() && !self.write(work) || ended {
+        if self.run(work).is_err() || ended {
             return Step::Ended;
         }
         Step::Worked
@@ -59,34 +73,51 @@ impl Stage for LogWrite {
 }
 
 impl LogWrite {
-    /// Writes the records and notifies the callers and workers. Returns false if the log has
-    /// failed.
-    fn write(&mut self, work: Vec<LogWork>) -> bool {
-        let (jobs, done): (Vec<_>, Vec<_>) =
-            work.into_iter().map(|work| (work.job, work.done)).unzip();
-        let bytes: usize = jobs.iter().map(LogJob::bytes).sum();
-        let started = self.clock.now().monotonic_millis;
-        match self.writer.run(jobs) {
-            Ok(tickets) => {
-                let millis = self.clock.now().monotonic_millis.saturating_sub(started);
-                self.count_sync(millis);
-                if bytes >= LONG_SYNC_BYTES && millis > LONG_SYNC_MILLIS {
-                    self.scheduler.note_delay();
+    /// Does the work, and notifies its callers.
+    fn run(&mut self, work: Vec<LogWork>) -> Result<(), LogError> {
+        let (mut jobs, mut callers, mut reclaims) = (Vec::new(), Vec::new(), Vec::new());
+        for one in work {
+            match one {
+                LogWork::Write { job, done } => {
+                    jobs.push(job);
+                    callers.extend(done);
                 }
-                for (worker, ticket) in tickets {
-                    self.workers.send_to(worker, Input::LogDurable { ticket });
-                }
-                for then in done.into_iter().flatten() {
-                    let _ = then.send(());
-                }
-                true
-            }
-            Err(error) => {
-                let reason = format!("the log has failed: {error}");
-                self.failed.tell(Failure::storage(reason));
-                false
+                LogWork::Reclaim(done) => reclaims.push(done),
             }
         }
+        if !jobs.is_empty() {
+            self.write(jobs).inspect_err(|it| self.fail(it))?;
+        }
+        for done in callers {
+            let _ = done.send(());
+        }
+        for done in reclaims {
+            let outcome = self.writer.reclaim().inspect_err(|it| self.fail(it))?;
+            let _ = done.send(outcome);
+            self.activity.lock().written_bytes = self.writer.written_bytes();
+        }
+        Ok(())
+    }
+
+    /// Writes the records, and notifies the workers.
+    fn write(&mut self, jobs: Vec<LogJob>) -> Result<(), LogError> {
+        let bytes: usize = jobs.iter().map(LogJob::bytes).sum();
+        let started = self.clock.now().monotonic_millis;
+        let tickets = self.writer.run(jobs)?;
+        let millis = self.clock.now().monotonic_millis.saturating_sub(started);
+        self.count_sync(millis);
+        if bytes >= LONG_SYNC_BYTES && millis > LONG_SYNC_MILLIS {
+            self.scheduler.note_delay();
+        }
+        for (worker, ticket) in tickets {
+            self.workers.send_to(worker, Input::LogDurable { ticket });
+        }
+        Ok(())
+    }
+
+    fn fail(&self, error: &LogError) {
+        let reason = format!("the log has failed: {error}");
+        self.failed.tell(Failure::storage(reason));
     }
 
     /// Most syncs are shorter than the clock's millisecond. The sum is still right, because the

@@ -199,6 +199,6 @@ impl WorkerStage {
             worker: self.number,
             write,
         };
-        let _ = self.log.send(Some(LogWork { job, done: None }));
+        let _ = self.log.send(Some(LogWork::Write { job, done: None }));
     }
 }

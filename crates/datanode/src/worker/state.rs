@@ -29,6 +29,8 @@ pub struct Worker {
     pub(super) unpersisted: BTreeSet<ShardId>,
     /// The groups that keep more than their part of the log, quiesced or not.
     pub(super) long_logs: BTreeSet<ShardId>,
+    /// Each group's part of the log when the logs were last reviewed, in bytes.
+    pub(super) reviewed_log_bound: Option<u64>,
     /// Whether operators were last told that writes outrun a snapshot.
     pub(super) has_outrun: bool,
     /// For how many ticks the node has been unfit to lead.
@@ -83,6 +85,7 @@ impl Worker {
             awake: BTreeSet::new(),
             unpersisted: BTreeSet::new(),
             long_logs: BTreeSet::new(),
+            reviewed_log_bound: None,
             has_outrun: false,
             unfit_ticks: 0,
             last_ticket: 0,

@@ -23,8 +23,13 @@ const LARGE_BATCH: u64 = 16 << 10;
 const ZERO_PIECE: usize = 16 << 10;
 /// If there is no space for a full segment, a smaller one gets room for the current batch, plus the
 /// normal size divided by this.
-const SMALL: u64 = 16;
+pub(super) const SMALL: u64 = 16;
 static ZEROS: [u8; ZERO_AHEAD] = [0; ZERO_AHEAD];
+
+/// The size of the smallest segment with room for so many bytes of batches.
+pub(super) fn least_capacity(needed: u64) -> u64 {
+    (DATA_START + needed).next_multiple_of(PAGE)
+}
 
 /// The segment to which batches are written.
 pub(super) struct Active {
@@ -139,10 +144,21 @@ impl Files {
         needed: u64,
         prepare: impl FnOnce(&mut Active) -> Result<(), LogError>,
     ) -> Result<Active, LogError> {
+        self.create_sized(header, self.options.segment_bytes, needed, prepare)
+    }
+
+    /// Like [`Self::create`], with another size than the usual one.
+    pub(super) fn create_sized(
+        &mut self,
+        header: SegmentHeader,
+        size: u64,
+        needed: u64,
+        prepare: impl FnOnce(&mut Active) -> Result<(), LogError>,
+    ) -> Result<Active, LogError> {
         let number = header.segment;
         let context = |verb: &str| LogError::io(format!("{verb} segment {number}"));
-        let least = (DATA_START + needed).next_multiple_of(PAGE);
-        let mut capacity = self.options.segment_bytes.next_multiple_of(PAGE).max(least);
+        let least = least_capacity(needed);
+        let mut capacity = size.next_multiple_of(PAGE).max(least);
         let new = segment::new_path(&self.dir, number);
         let (file, len, written) = match self.spares.pop() {
             Some(spare) => {
@@ -213,10 +229,36 @@ impl Files {
             });
             return Ok(());
         }
+        self.remove(number)
+    }
+
+    /// Removes a spare file that the next segment would not use. Returns whether there was one.
+    pub(super) fn remove_extra_spare(&mut self) -> Result<bool, LogError> {
+        if self.spares.len() < 2 {
+            return Ok(false);
+        }
+        let spare = self.spares.remove(0);
+        self.remove(spare.number)?;
+        Ok(true)
+    }
+
+    fn remove(&self, number: u64) -> Result<(), LogError> {
         let path = segment::path(&self.dir, number);
         self.disk
             .remove(&path)
             .map_err(LogError::io(format!("remove segment {number}")))
+    }
+
+    pub(super) fn sync_dir(&self) -> Result<(), LogError> {
+        let Self { disk, dir, .. } = self;
+        disk.sync_dir(dir)
+            .map_err(LogError::io(format!("sync {}", dir.display())))
+    }
+
+    /// The size of the largest new segment that is known to fit on the disk.
+    pub(super) fn room(&self) -> u64 {
+        let free = self.disk.space(&self.dir).map_or(0, |space| space.free);
+        free.saturating_add(self.spares.last().map_or(0, |spare| spare.len))
     }
 
     /// Number and total size of the files that are kept for reuse.

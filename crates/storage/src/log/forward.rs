@@ -22,7 +22,7 @@ use super::record::{self, SPLIT_LEN};
 use super::{LogEntry, LogError};
 
 /// How many bytes of a portion a record of term, vote and point uses.
-const STATE_COST: u64 = 128;
+pub(super) const STATE_COST: u64 = 128;
 
 /// The segment whose needed records are being copied.
 pub(super) struct Collector {
@@ -65,19 +65,21 @@ impl Collector {
     pub(super) fn start(index: &Index, active: u64, segment_bytes: u64) -> Option<Self> {
         let segment = index.oldest_needed().filter(|oldest| *oldest < active)?;
         let bound = 3 * index.live_bytes() + 3 * segment_bytes;
-        if index.bytes_from(segment) <= bound {
-            return None;
-        }
+        (index.bytes_from(segment) > bound).then(|| Self::of(index, segment))
+    }
+
+    /// For the oldest segment that is needed.
+    pub(super) fn of(index: &Index, segment: u64) -> Self {
         let needs_it = |group: &Group| group.oldest_segment() == Some(segment);
         let groups = index.groups.iter();
-        Some(Self {
+        Self {
             segment,
             groups: groups
                 .filter(|(_, g)| needs_it(g))
                 .map(|(id, _)| *id)
                 .collect(),
             from: 0,
-        })
+        }
     }
 
     /// Copies until the portion is full. Returns true if the segment is finished.

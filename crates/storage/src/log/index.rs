@@ -57,6 +57,11 @@ impl Index {
         self.usage.bytes()
     }
 
+    /// The same for one segment.
+    pub(super) fn live_bytes_in(&self, segment: u64) -> u64 {
+        self.usage.bytes_in(segment)
+    }
+
     /// Total size of the segments from this one on.
     pub(super) fn bytes_from(&self, segment: u64) -> u64 {
         self.segments

@@ -138,7 +138,7 @@ impl Recovery {
 
         // The following steps change files because of the newest header, so its name must be
         // durable first.
-        self.sync_dir()?;
+        self.files.sync_dir()?;
         self.remove_leftovers(last.header.oldest)?;
         for (segment, next) in whole.iter().zip(whole.iter().skip(1)) {
             segment.note_successor(&next.header)?;
@@ -161,6 +161,7 @@ impl Recovery {
         Log {
             files: self.files,
             index: Arc::new(RwLock::new(self.index)),
+            last_written_segment: active.segment.number(),
             active,
             builder: self.builder,
             next_batch: last_batch + 1,
@@ -299,12 +300,6 @@ impl Recovery {
         // Its header may also exist only in the page cache.
         active.sync()?;
         Ok(active)
-    }
-
-    fn sync_dir(&self) -> Result<(), LogError> {
-        let Files { disk, dir, .. } = &self.files;
-        disk.sync_dir(dir)
-            .map_err(LogError::io(format!("sync {}", dir.display())))
     }
 
     /// Removes segments that were incomplete or already unused before the crash.

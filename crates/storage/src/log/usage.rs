@@ -42,6 +42,11 @@ impl Usage {
             .map_or(0, |(records, _)| *records)
     }
 
+    /// Total size of the needed records in this segment.
+    pub(super) fn bytes_in(&self, segment: u64) -> u64 {
+        self.segments.get(&segment).map_or(0, |(_, bytes)| *bytes)
+    }
+
     /// Total size of the needed records in all segments.
     pub(super) fn bytes(&self) -> u64 {
         self.bytes

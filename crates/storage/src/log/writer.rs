@@ -19,7 +19,7 @@ use super::{LogError, LogStats, Record};
 
 /// The minimum and maximum of copied data per batch, in bytes.
 const MIN_PORTION: u64 = 64 << 10;
-const MAX_PORTION: u64 = 4 << 20;
+pub(super) const MAX_PORTION: u64 = 4 << 20;
 
 /// The log of a node. It has a single writer. See the [module](super) for its guarantees.
 pub struct Log {
@@ -33,6 +33,8 @@ pub struct Log {
     pub(super) synced: u64,
     /// The segment whose needed records are being copied.
     pub(super) collector: Option<Collector>,
+    /// The segment that was active after the last [`Log::write`], or at the start.
+    pub(super) last_written_segment: u64,
     pub(super) forwarded_bytes: u64,
     pub(super) written_bytes: u64,
     /// Whether a write or a sync has failed.
@@ -54,11 +56,16 @@ impl Log {
         }
         let bytes = admit(&self.index.read(), records)?;
         let written = self.write_admitted(records, bytes);
+        self.last_written_segment = self.active.segment.number();
         self.failed |= written.is_err();
         written
     }
 
-    fn write_admitted(&mut self, records: &[Record], bytes: u64) -> Result<(), LogError> {
+    pub(super) fn write_admitted(
+        &mut self,
+        records: &[Record],
+        bytes: u64,
+    ) -> Result<(), LogError> {
         self.builder.clear();
         // Copied records come first, because they describe the state before the batch.
         self.forward(bytes)?;
@@ -77,7 +84,7 @@ impl Log {
         let mark = if mutant!(NoRoomForMark) { 0 } else { SECTOR };
         let needed = self.builder.len() + mark;
         if !self.active.has_room(needed) {
-            self.roll(needed)?;
+            self.roll(self.files.options.segment_bytes, needed)?;
         }
         let numbers = (self.next_batch, self.synced);
         let (start, zeroed) = (self.active.end, self.active.written);
@@ -189,8 +196,9 @@ impl Log {
         Ok(())
     }
 
-    /// Continues in a new segment, and releases segments that are no longer needed.
-    fn roll(&mut self, needed: u64) -> Result<(), LogError> {
+    /// Continues in a new segment, and releases segments that are no longer needed. The new one has
+    /// this size if possible, and in any case room for `needed` bytes.
+    pub(super) fn roll(&mut self, size: u64, needed: u64) -> Result<(), LogError> {
         // The next segment's header declares everything before it durable.
         if !self.is_synced() {
             self.sync_active()?;
@@ -204,7 +212,7 @@ impl Log {
             oldest,
             salt: self.files.options.salt,
         };
-        let fresh = self.files.create(header, needed, |_| Ok(()))?;
+        let fresh = self.files.create_sized(header, size, needed, |_| Ok(()))?;
         self.active.segment.note_successor(&header)?;
         self.files.retire(&self.active);
         self.active = fresh;

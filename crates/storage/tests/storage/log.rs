@@ -11,6 +11,7 @@
 //! | `failures` | failed writes and syncs, a full disk |
 //! | `noticed` | deliberate faults (mutants) that these tests must detect |
 //! | `space` | reuse of segments, and the disk space that an idle group may use |
+//! | `reclaiming` | freeing space without new batches |
 //! | `reading` | reading while the log is written |
 
 mod basics;
@@ -22,5 +23,6 @@ mod model;
 #[cfg(feature = "mutants")]
 mod noticed;
 mod reading;
+mod reclaiming;
 mod space;
 mod stale;

@@ -1,6 +1,6 @@
 //! Scenario tests for members that have missed more than a group's part of the log.
 
-use model::NodeId;
+use model::{NodeId, ShardId};
 use raft::Index;
 
 use super::ELECTION;
@@ -135,6 +135,21 @@ fn a_member_that_is_given_up_takes_no_other_with_it() {
     );
 }
 
+#[test]
+fn an_idle_group_purges_its_log_when_new_groups_shrink_its_part() {
+    let (mut harness, leader, follower) = with_absence(0);
+    harness.heal();
+    harness.settle_write(leader, "a", &"v".repeat(MIB / 4));
+    write(&mut harness, leader, 1, 1);
+    assert_eq!(harness.status(follower).first_index, 1);
+    for number in 0..512 {
+        let (shard, detail) = (ShardId::new(2, number), String::new());
+        harness.input(follower, Input::AddStopped { shard, detail });
+    }
+    harness.ticks(ELECTION);
+    assert!(harness.status(follower).first_index > 8, "the log stays");
+}
+
 /// Returns the index of the snapshot that the absent follower then needs.
 fn begin_snapshot(harness: &mut Harness, leader: NodeId) -> u64 {
     write(harness, leader, 6, 1);
@@ -194,6 +209,8 @@ fn the_mutants_are_noticed() {
     assert_noticed(Mutant("FetchesUnlimited"), test, "it is full");
     let test = no_log_is_kept_beyond_the_budget_or_the_size_of_the_shard_and_none_after_that;
     assert_noticed(Mutant("LogBudgetIgnored"), test, "the log stays");
+    let test = an_idle_group_purges_its_log_when_new_groups_shrink_its_part;
+    assert_noticed(Mutant("IdleGroupKeepsOldPart"), test, "the log stays");
     let test = the_log_after_a_snapshot_stays_until_its_member_falls_silent;
     assert_noticed(Mutant("PinEndsWithTransfer"), test, "it is purged");
 }

@@ -9,6 +9,7 @@ use storage::disk::SimDisk;
 use storage::log::{Log, LogError, LogOptions, Record};
 
 use super::model::{GroupModel, Model, entry, group};
+use super::reclaiming::reclaim_all;
 
 pub(crate) const DIR: &str = "/node/log";
 
@@ -57,6 +58,10 @@ pub(crate) enum Op {
     Write,
     /// Ends the batch and syncs.
     Sync,
+    /// Takes one step to free space.
+    Reclaim,
+    /// Takes all of these steps.
+    ReclaimAll,
     /// The process is killed and starts again.
     Restart,
     /// The power is cut.
@@ -79,6 +84,8 @@ pub(crate) fn ops() -> impl Strategy<Value = Op> {
         1 => group.prop_map(Op::Forget),
         6 => Just(Op::Write),
         6 => Just(Op::Sync),
+        2 => Just(Op::Reclaim),
+        1 => Just(Op::ReclaimAll),
         1 => Just(Op::Restart),
         1 => any::<u64>().prop_map(Op::Crash),
         1 => (1u64..20, any::<u64>()).prop_map(|(cut, seed)| Op::BrokenStart(cut, seed)),
@@ -124,6 +131,8 @@ impl Harness {
                 self.log.as_mut().unwrap().sync()?;
                 self.synced = self.history.len() - 1;
             }
+            Op::Reclaim => _ = self.log.as_mut().unwrap().reclaim()?,
+            Op::ReclaimAll => _ = reclaim_all(self.log.as_mut().unwrap())?,
             Op::Restart => {
                 self.log = None;
                 self.start()?;

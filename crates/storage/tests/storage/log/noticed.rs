@@ -3,7 +3,7 @@
 
 use mutants::{Mutant, assert_noticed, is_noticed};
 
-use super::{crashes, damage, failures, stale};
+use super::{crashes, damage, failures, reclaiming, stale};
 
 #[test]
 fn each_of_these_tests_fails_with_its_mutant() {
@@ -36,6 +36,14 @@ fn each_of_these_tests_fails_with_its_mutant() {
     for &(mutant, test) in cases {
         assert!(is_noticed(mutant, test), "{mutant}");
     }
+}
+
+#[test]
+fn random_logs_on_full_disks_show_each_of_these_mutants() {
+    let test =
+        reclaiming::a_log_on_a_full_disk_shrinks_once_it_gets_the_little_room_that_it_asks_for;
+    assert_noticed(Mutant("IdleGroupPinsLog"), test, "it stays large");
+    assert_noticed(Mutant("ReclaimIgnoresRoom"), test, "the log has failed");
 }
 
 #[test]

@@ -73,7 +73,8 @@ fn workload(rng: &mut StdRng) -> Vec<Op> {
         ops.push(match rng.random_range(0..40) {
             0..20 => entry(group, rng.random_range(0..2), size),
             20..26 => Op::Vote(group),
-            26..35 => Op::Purge(group, rng.random_range(50..=100)),
+            26 => Op::ReclaimAll,
+            27..35 => Op::Purge(group, rng.random_range(50..=100)),
             35 => Op::Reset(group, 2),
             36 => Op::Forget(group),
             37 => Op::Restart,
