@@ -5,6 +5,8 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::time::Duration;
 
+use storage::disk::{Disk as _, RealDisk};
+
 use crate::support::{Cluster, ClusterOptions, Output, eventually, metrics_of};
 
 /// Mounts a file system at `$0` that has no room for any file.
@@ -31,6 +33,73 @@ async fn a_node_without_room_to_start_waits_for_it() {
     let room = ["mount", "-N", &id, "-o", "remount,nr_inodes=1000", &dir];
     assert_eq!(Output::of_words(&room).await.code, 0);
     node.wait_ready().await;
+}
+
+/// Mounts a file system of 128 MiB at `$0`. The log's segments then have 4 MiB.
+const SMALL: &str = "mkdir -p \"$0\" && mount -t tmpfs -o size=128m tmpfs \"$0\" && exec \"$@\"";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_for_an_absent_node_gives_way_when_another_program_fills_the_disks() {
+    const WITHIN: Duration = Duration::from_mins(1);
+    let mut cluster = ClusterOptions::new(0, 1).prepare().await;
+    for node in 0..3 {
+        let dir = cluster.data_dir(node).display().to_string();
+        let wrapper = ["unshare", "--mount", "sh", "-c", SMALL, &dir];
+        let trial = [&wrapper[..], &["true"]].concat();
+        if Output::of_words(&trial).await.code != 0 {
+            return crate::support::skip("it needs mount namespaces");
+        }
+        cluster.add_node(&[
+            "--catch-up-space=1GiB",
+            "--min-free-space=1MiB",
+            "--cache-memory=16MiB",
+        ]);
+        let process = cluster.nodes.remove(node).under(&wrapper);
+        cluster.nodes.push(process);
+    }
+    cluster.start_all().await;
+    let kv = cluster.kv(0);
+    for table in ["idle", "people"] {
+        cluster.tables(0).create(table, 1, 3).await.unwrap();
+        kv.put(table, "ada", "lovelace").await.unwrap();
+    }
+    cluster.nodes[2].terminate().await;
+    // Only the log has these 54 MB without compression.
+    let value = |item: u32| format!("{item:10}").repeat(30_000);
+    let items = 0..180;
+    for item in items.clone() {
+        kv.put("people", item.to_string(), value(item))
+            .await
+            .unwrap();
+    }
+
+    // One disk gets nearly full, and the other one completely.
+    for (node, left) in [(0, 8 << 20), (1, 0)] {
+        let id = cluster.nodes[node].id();
+        let dir = format!("/proc/{id}/root{}", cluster.data_dir(node).display());
+        let dir = Path::new(&dir);
+        let free = || RealDisk.space(dir).unwrap().free;
+        let segments = || dir.join("log").read_dir().unwrap().count();
+        assert!(segments() > 12, "no log was kept");
+        cluster.nodes[node].pause();
+        let ballast = RealDisk.create(&dir.join("ballast")).unwrap();
+        ballast.preallocate(free() - left).unwrap();
+        cluster.nodes[node].resume();
+        eventually("the log has shrunk", WITHIN, || async {
+            let has_shrunk = segments() < 9 && free() > 20 << 20 && dir.join("reserve").exists();
+            has_shrunk.then_some(()).ok_or(cluster.nodes[node].stderr())
+        })
+        .await;
+    }
+    eventually("puts succeed again", WITHIN, || async {
+        let put = kv.put("idle", "bob", "boole").await;
+        put.map_err(|failure| format!("{failure:?}"))
+    })
+    .await;
+    for item in items {
+        let found = kv.get("people", item.to_string()).await.unwrap();
+        assert!(found == Some(value(item)), "{item}");
+    }
 }
 
 /// Sets the soft limit for the size of files in all data nodes. Writes beyond it fail.
