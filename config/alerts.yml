@@ -243,7 +243,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Expired items pile up
-          description: "If `minidynamo_ttl_deleted_items_total` stands still, check the nodes' clocks. Otherwise watch the free space, or add data nodes."
+          description: "See whether `status` names a reader that TTL waits for. If `minidynamo_ttl_deleted_items_total` stands still, check the nodes' clocks. Otherwise watch the free space, or add data nodes."
           manual: docs/reference/indexes.md#ttl
 
       - alert: MinidynamoBackupsBehind
@@ -371,7 +371,7 @@ groups:
         annotations:
           summary: A ZooKeeper server is down
           description: "`minidynamo status` names it. Start it, or replace it."
-          manual: docs/reference/ansible.md#replacing-a-dead-machine
+          manual: docs/operating/disaster-recovery.md#one-machine-is-lost
 
       - alert: MinidynamoZooKeeperCertificateExpires
         expr: min by (cluster, namespace) (minidynamo_zookeeper_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
