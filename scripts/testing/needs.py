@@ -12,7 +12,7 @@ AS_USER = "console|controls|dynamodb|pods|policies|programs|readme|runners|secur
 # The tests that need each group of scripts/prerequisites.
 GROUPS = {
     "zookeeper": [
-        "minidynamo/e2e (?!(backup_commands|dev|import|large_values|listener|programs|runners|security|terminal)::)",
+        "minidynamo/e2e (?!(backup_commands|dev|drill|import|large_values|listener|programs|runners|security|terminal)::)",
         "zookeeper/zookeeper ",
         "coordination/coordination conformance::(?!embedded_)",
         "coordination/coordination damage::",
@@ -24,7 +24,7 @@ GROUPS = {
         f"minidynamo/e2e ({AS_USER}|half_alive|migrate|terminal|transaction_edges|upgrade)::",
     ],
     "clients": [f"minidynamo/e2e ({AS_USER})::"],
-    "runners": ["minidynamo/e2e (policies|runners)::"],
+    "runners": ["minidynamo/e2e (drill|policies|runners)::"],
     "chromium": ["minidynamo/e2e console::"],
     "haproxy": ["minidynamo/e2e three_machines::"],
     "machines": ["minidynamo/e2e three_machines::"],

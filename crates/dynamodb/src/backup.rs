@@ -2,12 +2,13 @@
 //! about a backup, and [`Restore`](crate::table::Restore) both restores.
 
 mod description;
+pub mod survey;
 #[cfg(test)]
 mod tests;
 
 use std::ops::RangeInclusive;
 
-use model::{ArchiveId, Table, TableName, TableSettings};
+use model::{ArchiveId, ClusterId, Table, TableName, TableSettings};
 use serde_json::{Value, json};
 
 use crate::constraints::{Constraints, Member};
@@ -32,6 +33,8 @@ pub struct BackupArn {
     pub table: TableName,
     /// See [`key`]. `None` if no backup of this server has such a name.
     pub key: Option<(u64, u32)>,
+    /// Our own member `ClusterId`. The backups of a cluster and its copy can have the same ARN.
+    pub cluster: Option<ClusterId>,
 }
 
 /// What an ARN has of an archive's id: its number, and the first half of its table's id. Lists are
@@ -80,6 +83,7 @@ impl BackupArn {
             text: text.to_owned(),
             table,
             key,
+            cluster: id_member(request, "ClusterId")?,
         }))
     }
 
@@ -95,6 +99,12 @@ impl BackupArn {
     pub fn as_str(&self) -> &str {
         &self.text
     }
+}
+
+/// A member with the id of a cluster or a table.
+fn id_member<T: std::str::FromStr>(request: &Json<'_>, name: &str) -> Result<Option<T>, Error> {
+    let id = member::text(request, name)?.map(str::parse).transpose();
+    id.map_err(|_| Error::invalid_value(&format!("{name} must be 16 hexadecimal digits")))
 }
 
 fn invalid_arn() -> Error {
@@ -164,6 +174,8 @@ pub struct ListBackups {
     pub newest: Option<usize>,
     /// The same for each table.
     pub newest_per_table: Option<usize>,
+    /// Our own member: the response is a page of this survey.
+    pub survey: Option<survey::Request>,
     kind: &'static str,
 }
 
@@ -182,6 +194,10 @@ impl ListBackups {
         let newest = constraints.number(&member, "Newest", 1..=i32::MAX.into())?;
         let per_table = constraints.number(&member, "NewestPerTable", 1..=i32::MAX.into())?;
         constraints.check()?;
+        // Policies would judge the request by that one table.
+        if table.is_some() && request.get(survey::MEMBER).is_some() {
+            return Err(Error::invalid_value("a survey takes no TableName"));
+        }
         let after = BackupArn::of_member(request, "ExclusiveStartBackupArn")?;
         let from = millis(request, "TimeRangeLowerBound")?.unwrap_or(0);
         let to = millis(request, "TimeRangeUpperBound")?.unwrap_or(u64::MAX);
@@ -201,6 +217,10 @@ impl ListBackups {
             name: name.map(str::to_owned),
             newest: newest.map(|it| it as usize),
             newest_per_table: per_table.map(|it| it as usize),
+            survey: request
+                .get(survey::MEMBER)
+                .map(survey::Request::parse)
+                .transpose()?,
         })
     }
 
@@ -214,6 +234,7 @@ impl ListBackups {
             name: None,
             newest: None,
             newest_per_table: None,
+            survey: None,
             kind: "SYSTEM",
         }
     }

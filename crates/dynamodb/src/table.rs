@@ -16,6 +16,7 @@ mod description;
 mod encryption;
 pub mod global;
 mod indexes;
+pub mod inherit;
 pub(crate) mod insights;
 mod keys;
 mod list;

@@ -12,8 +12,8 @@ mod resource;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use resource::OF_STREAMS;
 pub use resource::Resource;
+pub(crate) use resource::{OF_STREAMS, of_streams};
 
 /// Values by their keys.
 pub type Tags = BTreeMap<String, String>;

@@ -70,6 +70,14 @@ impl Failure {
         self
     }
 
+    /// Fails with all messages, and the exit code of the first. Succeeds if there is none.
+    pub(crate) fn join(failures: Vec<Self>) -> Result<(), Self> {
+        let joined = failures
+            .into_iter()
+            .reduce(|all, next| all.with_advice(&next.message));
+        joined.map_or(Ok(()), Err)
+    }
+
     /// The text for standard error.
     pub(crate) fn line(&self) -> String {
         format!("error: {}\n", one_line(&self.message))

@@ -37,5 +37,5 @@ pub use mapping::{LastResult, Mapping};
 pub use names::{Destination, FUNCTION_ID_TAG, function_name, uuid, uuid_of_arn};
 pub use outcome::{Failure, MAX_ANSWER_BYTES, Outcome};
 pub use record::Record;
-pub use request::{List, OWN_URL, Operation, Request, Update, parse_tags};
+pub use request::{FROM_OLDEST, List, OWN_URL, Operation, Request, Update, parse_tags};
 pub use settings::{Settings, Start};

@@ -10,8 +10,17 @@ use crate::{Destination, Error, Filters, Mapping, Settings, Start, names};
 pub(crate) const PARTIAL_FAILURES: &str = "ReportBatchItemFailures";
 /// A member of our own. If it is true, a creation takes no function that only an endpoint serves.
 pub const OWN_URL: &str = "RequireOwnUrl";
+/// A member of our own. If it is true, a new trigger begins at the oldest record, and
+/// `StartingPosition` is only described. A restore needs that.
+pub const FROM_OLDEST: &str = "StartAtOldestRecord";
 /// The members that only a creation has.
-const FIXED: [&str; 4] = ["EventSourceArn", "StartingPosition", "Tags", OWN_URL];
+const FIXED: [&str; 5] = [
+    "EventSourceArn",
+    "StartingPosition",
+    "Tags",
+    OWN_URL,
+    FROM_OLDEST,
+];
 const MAX_FILTERS: usize = 5;
 const MAX_PATTERN_CHARS: usize = 4096;
 const MAX_TAGS: usize = 50;
@@ -172,6 +181,48 @@ impl List {
             answer["NextMarker"] = json!(all[self.limit - 1].uuid);
         }
         answer
+    }
+}
+
+impl Settings {
+    /// The request that creates a trigger with these settings.
+    pub fn creation(&self) -> Value {
+        // Without `..`, so that a new setting does not compile until it is restored too.
+        let Self {
+            stream_arn,
+            function: _,
+            qualifier: _,
+            start,
+            enabled,
+            batch_size,
+            window_seconds,
+            parallelization,
+            max_retries,
+            max_age_seconds,
+            bisect,
+            partial_failures,
+            filters,
+            on_failure,
+            tags,
+        } = self;
+        let patterns = filters.patterns().iter();
+        let filters: Vec<_> = patterns.map(|it| json!({"Pattern": it})).collect();
+        json!({
+            "EventSourceArn": stream_arn,
+            "FunctionName": self.function_arn(),
+            "StartingPosition": start,
+            "Enabled": enabled,
+            "BatchSize": batch_size,
+            "MaximumBatchingWindowInSeconds": window_seconds,
+            "ParallelizationFactor": parallelization,
+            "MaximumRetryAttempts": max_retries,
+            "MaximumRecordAgeInSeconds": max_age_seconds,
+            "BisectBatchOnFunctionError": bisect,
+            "FunctionResponseTypes": partial_failures.then_some([PARTIAL_FAILURES]),
+            "FilterCriteria": {"Filters": filters},
+            "DestinationConfig": {"OnFailure": {"Destination": on_failure}},
+            "Tags": tags,
+        })
     }
 }
 

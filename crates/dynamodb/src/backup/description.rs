@@ -158,7 +158,8 @@ impl Backup {
         )
     }
 
-    fn details(&self, region: Region<'_>) -> Value {
+    /// Its `BackupDetails`.
+    pub fn details(&self, region: Region<'_>) -> Value {
         let table = &self.table.name;
         let system_name = || match self.status {
             Status::Continuous {

@@ -6,6 +6,7 @@ use crate::backup::BackupArn;
 use crate::job::Kind;
 use crate::request::{OnBackups, OnItems, OnTables, Request};
 use crate::stream::StreamName;
+use crate::table::inherit::Pending;
 use crate::table::{CreateTable, Restore, RestoreSource, UpdateTable};
 use crate::{OperationName as Name, tags};
 
@@ -181,4 +182,36 @@ fn of_restore(operation: Name, restore: &Restore<'_>) -> Vec<Need> {
         need.on(Resource::NewTable).about(Subject::Target)
     }));
     needs
+}
+
+impl Need {
+    /// What it would take to give a restored table its inherited settings by the usual operations.
+    pub fn of_inherited(table: &model::Table, pending: &Pending) -> Vec<Self> {
+        let on_table = |operation| Self::of_table(operation, table.name.clone());
+        let mut needs = Vec::new();
+        let mut tag = |tags: &tags::Tags, resource| {
+            if !tags.is_empty() {
+                let need = on_table(Name::TagResource).on(resource);
+                needs.extend(with_own_tags(need.about(Subject::Tags(tags.clone()))));
+            }
+        };
+        tag(&table.settings.tags, Resource::NewTable);
+        if let Some(stream) = &pending.stream {
+            tag(&stream.tags, Resource::Below("stream/*".into()));
+        }
+        if pending.stream.is_some() || pending.protected || pending.replicas.is_some() {
+            needs.push(on_table(Name::UpdateTable));
+        }
+        if pending.replicas.is_some() {
+            let action = "dynamodb:CreateTableReplica";
+            needs.push(Self::new(action, Some(table.name.clone()), Right::Admin));
+        }
+        if pending.expiry.is_some() {
+            needs.push(on_table(Name::UpdateTimeToLive));
+        }
+        if pending.recovery_days.is_some() || crate::backup::is_declined(&table.settings) {
+            needs.push(on_table(Name::UpdateContinuousBackups));
+        }
+        needs
+    }
 }

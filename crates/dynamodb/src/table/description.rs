@@ -141,6 +141,7 @@ pub(crate) fn description(
         &mut description,
         &json!({ indexes::STORED: null, insights::STORED: null, tags::OF_STREAMS: null, crate::backup::DECLINED: null }),
     );
+    merge(&mut description, &json!({ super::inherit::PENDING: null }));
     merge(&mut description, &stream::of_table(table, region));
     encryption::describe(&mut description, &stored, region);
     replicas::describe(&mut description, &stored, (&table.name, features), region);

@@ -88,7 +88,7 @@ impl ReplicaChanges {
 
     /// Whether the request or the table's stored description says so.
     pub(super) fn is_strong(&self, stored: &Value) -> bool {
-        self.consistency == Some("STRONG") || stored[STORED][CONSISTENCY] == "STRONG"
+        self.consistency == Some("STRONG") || is_strong(stored)
     }
 
     fn check(&self) -> Result<(), Error> {
@@ -415,4 +415,9 @@ pub(super) fn describe(
         "Replicas": replicas.collect::<Vec<_>>(),
     });
     merge(description, &members);
+}
+
+/// Whether a table has strong consistency between its regions.
+pub(super) fn is_strong(stored: &Value) -> bool {
+    stored[STORED][CONSISTENCY] == "STRONG"
 }

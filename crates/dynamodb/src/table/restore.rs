@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::description::{self, Sizes, description};
 use super::indexes::{self, NewIndex};
+use super::inherit::{self, Extent};
 use super::settings::{Changes, merge, stored, throughputs};
 use super::vector_indexes::{self, NewVectorIndex};
 use super::{arn_in, encryption, insights, replicas};
@@ -28,6 +29,8 @@ pub struct Restore<'a> {
     pub at: Option<u64>,
     /// The name of the new table.
     pub target: TableName,
+    /// Our own member `RestoreSettings`: which further settings the new table gets.
+    pub inherits: Option<Extent>,
     request: &'a Json<'a>,
 }
 
@@ -49,6 +52,7 @@ impl<'a> Restore<'a> {
             source,
             at: millis(request, "RestoreDateTime")?,
             target,
+            inherits: Extent::parse(request)?,
             request,
         })
     }
@@ -81,6 +85,7 @@ impl<'a> Restore<'a> {
             source: RestoreSource::Table(source),
             at,
             target,
+            inherits: Extent::parse(request)?,
             request,
         })
     }
@@ -170,10 +175,11 @@ impl<'a> Restore<'a> {
         let mut summary = json!({"RestoreDateTime": seconds(millis), "SourceTableArn": arn_in(&source.name, region)});
         if let RestoreSource::Backup(arn) = &self.source {
             summary["SourceBackupArn"] = arn.as_str().into();
+            summary[inherit::SOURCE_CLUSTER] = json!(arn.cluster);
         }
         merge(
             &mut described,
-            &json!({SUMMARY: null, "BillingModeSummary": null, crate::tags::OF_STREAMS: null}),
+            &json!({SUMMARY: null, inherit::PENDING: null, "BillingModeSummary": null, crate::tags::OF_STREAMS: null}),
         );
         merge(
             &mut described,

@@ -69,6 +69,18 @@ impl Zones<'_> {
         Ok(())
     }
 
+    /// Whether a restored table can have the replicas that its source had in a cluster.
+    pub(super) fn can_keep_replicas(&self, source: &Table) -> bool {
+        let names = self.names();
+        let stored = stored(&source.settings);
+        let regions = replicas::regions(&stored).map(|it| it.0.as_str());
+        let mut regions = regions.chain(replicas::witness(&stored));
+        names.len() == ZONES
+            && self.members.values().all(Option::is_some)
+            && regions.all(|it| names.contains(it))
+            && (self.eventual_as_strong || replicas::is_strong(&stored))
+    }
+
     /// The replicated tables that would not survive the loss of a zone, although there are enough
     /// zones for that.
     pub fn at_risk<'t>(&self, tables: impl Iterator<Item = &'t Table>) -> Vec<&'t str> {

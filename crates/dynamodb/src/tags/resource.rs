@@ -96,6 +96,6 @@ impl Resource {
     }
 }
 
-fn of_streams(table: &Table) -> BTreeMap<u64, Tags> {
+pub(crate) fn of_streams(table: &Table) -> BTreeMap<u64, Tags> {
     serde_json::from_value(stored(&table.settings)[OF_STREAMS].clone()).unwrap_or_default()
 }

@@ -1,12 +1,16 @@
-//! `restore TABLE… [--at TIME]`, `restore --backup NAME` and `restore --all --from-cluster ID`
+//! `restore TABLE… [--at TIME]`, `restore --backup NAME` and `restore --all|--everything`
 //!
 //! The command chooses a source for each table and one time for all. It checks all
 //! targets, and only then asks the cluster to load them.
 
 mod choice;
+mod everything;
 mod load;
+mod plan;
 mod settings;
 mod sources;
+mod survey;
+mod triggers;
 
 use client::Reason;
 use model::TableName;
@@ -26,21 +30,27 @@ Examples:
   minidynamo restore people --at '10m ago' --to people-old
   minidynamo restore people orders --at '2026-03-01 14:30 +0200' --suffix -old
   minidynamo restore --backup before-migration --suffix -old
-  minidynamo restore --all --from-cluster 5f0c3a9e71b2d846 --with-settings
+  minidynamo restore --everything --from-cluster 5f0c3a9e71b2d846
 
 A restore creates new tables, and never overwrites one. Tables that are restored together get the \
 same time, so that no transaction is restored in part.
 
---all is for a total loss. It takes the tables whose point-in-time recovery was on in the cluster's \
+--everything is for a total loss. It restores each table that was not deleted, from its history or \
+else its newest backup, with all its settings. Triggers come back disabled. The exit code is 0 only \
+if nothing is missing. Without --from-cluster, it restores what this cluster's ZooKeeper has lost.
+
+--all takes only the tables whose point-in-time recovery was on in the cluster's \
 last hour, at the latest time that all of them have. With --at it takes the tables that have that \
-time. With --backup it takes each table's newest backup of that name. If it is interrupted, the same \
-command continues.";
+time. With --backup it takes each table's newest backup of that name.
+
+If --everything or --all is interrupted, the same command continues.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct Args {
     /// Names of the tables. With --backup they select among its tables
-    #[arg(value_name = "TABLE", required_unless_present_any = ["backup", "all"])]
+    #[arg(value_name = "TABLE", required_unless_present_any = ["backup", "all", "everything"])]
     tables: Vec<String>,
     /// A date with its zone, like '2026-03-01 14:30 UTC', or '10m ago' [default: the latest]
     #[arg(long, value_name = "TIME", value_parser = |text: &str| moment::parse(text, moment::now()))]
@@ -54,7 +64,13 @@ pub struct Args {
     /// Name each new table like the old one, with this ending
     #[arg(long, allow_hyphen_values = true)]
     suffix: Option<String>,
-    /// Restore all tables of the cluster in --from-cluster
+    /// Restore a lost cluster: all its tables, their settings and their triggers
+    #[arg(long, conflicts_with_all = ["tables", "all", "at", "backup", "to"])]
+    everything: bool,
+    /// Go on although a copy of that cluster has newer backups under another id
+    #[arg(long, requires = "everything")]
+    ignore_copies: bool,
+    /// Restore the tables of --from-cluster that have a history, or the backup in --backup
     #[arg(long, conflicts_with = "tables")]
     all: bool,
     /// Take the backups of this cluster, which `backup list` shows
@@ -63,13 +79,16 @@ pub struct Args {
     /// Also turn on the old TTL, stream, tags, deletion protection and point-in-time recovery
     #[arg(long)]
     with_settings: bool,
-    /// Don't ask for confirmation. Only --all asks, and only on a terminal
+    /// Don't ask for confirmation. Only --everything and --all ask, and only on a terminal
     #[arg(long)]
     yes: bool,
 }
 
 /// Returns when all tables serve, with their indexes. Prints a line for each.
 pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
+    if args.everything {
+        return everything::run(args, context).await;
+    }
     let tables = distinct(&args.tables);
     let backups = sources::find(args, &tables, context).await?;
     let choice = match (&args.backup, args.all) {
@@ -105,7 +124,7 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     }
     let advice = match (args.all, args.with_settings) {
         (true, _) => "the restores that have begun go on, and the same command continues",
-        (false, true) => "a restore that has begun goes on, but without --with-settings",
+        (false, true) => "a restore that has begun goes on: check its settings when it has ended",
         (false, false) => "a restore that has begun goes on: `minidynamo list-tables` shows it",
     };
     let work = load::all(context, &mut restores, args.with_settings);
@@ -119,10 +138,7 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
         }
         Err(failure) => return Err(failure.with_advice(advice)),
     };
-    if failures.is_empty() {
-        return Ok(());
-    }
-    Err(Failure::new(failures.join("; ")))
+    Failure::join(failures)
 }
 
 impl Args {

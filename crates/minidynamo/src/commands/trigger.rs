@@ -40,10 +40,11 @@ enum Command {
         #[arg(long, value_name = "NAME")]
         table: Option<String>,
     },
-    /// Let a disabled trigger continue where it stopped
+    /// Let disabled triggers continue where they stopped
     Enable {
         /// As `trigger list` shows it
-        uuid: String,
+        #[arg(value_name = "UUID", required = true)]
+        uuids: Vec<String>,
     },
     /// Stop calling the function. The trigger keeps its position in the stream
     Disable {
@@ -143,7 +144,7 @@ pub fn run(args: &Args, client: &ClientArgs) -> Result<(), Failure> {
     Context::run(client, async |context| match &args.command {
         Command::Create(args) => create(args, &context).await,
         Command::List { table } => list(table.as_deref(), &context).await,
-        Command::Enable { uuid } => set_enabled(uuid, true, &context).await,
+        Command::Enable { uuids } => enable(uuids, &context).await,
         Command::Disable { uuid } => set_enabled(uuid, false, &context).await,
         Command::Delete { uuid, yes } => delete(uuid, *yes, &context).await,
     })
@@ -159,8 +160,17 @@ async fn create(args: &Create, context: &Context) -> Result<(), Failure> {
             args.table
         )));
     };
-    let created = call(context, "CreateEventSourceMapping", &args.request(stream)).await;
-    let created = created.map_err(|failure| {
+    let created = create_mapping(context, &args.request(stream)).await?;
+    output::print(&if context.json() {
+        created.to_string()
+    } else {
+        status_of(&created).uuid
+    })
+}
+
+pub(super) async fn create_mapping(context: &Context, request: &Value) -> Result<Value, Failure> {
+    let created = call(context, "CreateEventSourceMapping", request).await;
+    created.map_err(|failure| {
         if failure
             .message
             .ends_with(&triggers::Error::no_function().message)
@@ -169,11 +179,6 @@ async fn create(args: &Create, context: &Context) -> Result<(), Failure> {
         } else {
             failure
         }
-    })?;
-    output::print(&if context.json() {
-        created.to_string()
-    } else {
-        status_of(&created).uuid
     })
 }
 
@@ -204,6 +209,21 @@ async fn list(table: Option<&str>, context: &Context) -> Result<(), Failure> {
         return Ok(());
     };
     output::print(format!("{rows}\n{}", output::triggers::errors(&all)).trim_end())
+}
+
+/// One trigger's error stops no other.
+async fn enable(uuids: &[String], context: &Context) -> Result<(), Failure> {
+    let mut failures = Vec::new();
+    for uuid in uuids {
+        match set_enabled(uuid, true, context).await {
+            Ok(()) => {}
+            Err(failure) if uuids.len() == 1 => return Err(failure),
+            Err(failure) => {
+                failures.push(failure.with_advice(&format!("trigger {uuid} was not enabled")))
+            }
+        }
+    }
+    Failure::join(failures)
 }
 
 async fn set_enabled(uuid: &str, is_enabled: bool, context: &Context) -> Result<(), Failure> {

@@ -15,6 +15,7 @@ mod deletion;
 mod dev;
 mod disks;
 mod distance;
+mod drill;
 mod dynamodb;
 mod failover;
 mod global_tables;

@@ -163,6 +163,32 @@ async fn a_directory_of_the_last_release_keeps_its_format_until_the_variable_is_
     Box::pin(hold_and_finish("d8cc4ec1", LAST_RELEASE, 5)).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn everything_is_restored_from_a_store_without_a_catalogue() {
+    let directory = Directory::of_this_test();
+    let sample = Sample::of("d8cc4ec1", &directory);
+    let data = directory.path().join("new");
+    let (dev, cli) = start(&directory, &data).await;
+    let mut folders = std::fs::read_dir(sample.data.join("backups")).unwrap();
+    let folder = folders.next().unwrap().unwrap();
+    let lost = folder.file_name().into_string().unwrap();
+    std::fs::create_dir_all(data.join("backups")).unwrap();
+    std::fs::rename(folder.path(), data.join("backups").join(&lost)).unwrap();
+
+    let output = cli
+        .run(&["restore", "--everything", "--from-cluster", &lost])
+        .await;
+    assert_eq!(
+        (output.code, output.stdout.lines().count()),
+        (0, 2),
+        "{output:?}"
+    );
+    assert!(output.stderr.contains("has no catalogue"), "{output:?}");
+    let orders = Orders::at(dev.address());
+    orders.assert_counts(58, 40, 42).await;
+    assert_eq!(orders.describe().await["DeletionProtectionEnabled"], true);
+}
+
 /// Opens the sample of a release with the way back to it, and then without.
 async fn hold_and_finish(commit: &str, release: &str, format: u32) {
     let directory = Directory::of_this_test();

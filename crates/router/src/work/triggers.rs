@@ -79,6 +79,27 @@ impl Triggers {
         }
     }
 
+    /// The UUID of each trigger that this router knows, and a number that rises with each update.
+    pub(crate) fn versions(&self) -> Vec<(String, u64)> {
+        let known = self.known.borrow();
+        let triggers = known.values().map(|it| &it.trigger);
+        triggers
+            .map(|it| (it.uuid.clone(), it.modified_millis))
+            .collect()
+    }
+
+    /// A trigger as the catalogue in the backup store has it.
+    pub(crate) fn for_catalogue(&self, uuid: &str) -> Option<backup::catalogue::Trigger> {
+        let known = self.known.borrow();
+        let trigger = &known.get(uuid)?.trigger;
+        Some(backup::catalogue::Trigger {
+            table: trigger.table_id,
+            stream: trigger.stream,
+            function: trigger.settings.function.clone(),
+            settings: serde_json::json!(trigger.settings),
+        })
+    }
+
     /// The permits for calls to a function's target.
     fn calls_to(&self, function: &Function) -> Arc<Semaphore> {
         let mut all = self.calls.lock();

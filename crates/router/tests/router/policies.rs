@@ -38,6 +38,7 @@ key = [
     { id = "not-red", rights = "operator", policies = ["hide-red"], secret = "secret" },
     { id = "careful", policies = ["only-tls"], secret = "secret" },
     { id = "blue", policies = ["by-tag"], secret = "secret" },
+    { id = "no-tags", policies = ["all", "deny-tags"], secret = "secret" },
 ]
 "#;
 
@@ -47,6 +48,7 @@ fn key_files() -> KeyFiles {
     let policies = json!({
         "all": {"Effect": "Allow", "Action": all, "Resource": "*"},
         "deny": {"Effect": "Deny", "Action": all, "Resource": "*"},
+        "deny-tags": {"Effect": "Deny", "Action": "dynamodb:TagResource", "Resource": "*"},
         "other-tables": {"Effect": "Allow", "Action": all, "Resource": "arn:aws:dynamodb:*:*:table/own-*"},
         "tenant": {"Effect": "Allow", "Action": "dynamodb:*", "Resource": "*", "Condition": {
             "ForAllValues:StringEquals": {
@@ -542,6 +544,19 @@ async fn an_archive_has_the_tags_of_its_own_table() {
         let response = send(router, "not-red", operation, &request).await;
         assert!(is_denied(&response), "an earlier table is open: {response}");
     }
+    let survey = json!({"Survey": {"ClusterId": created["BackupDetails"]["ClusterId"]}});
+    for key in ["admin", "all", "denied"] {
+        assert!(
+            is_denied(&send(router, key, "ListBackups", &survey).await),
+            "{key}"
+        );
+    }
+    request["RestoreSettings"] = "BASIC".into();
+    let response = send(router, "no-tags", "RestoreTableFromBackup", &request).await;
+    assert!(
+        response.to_string().contains("dynamodb:TagResource"),
+        "{response}"
+    );
     until(
         "all",
         "RestoreTableToPointInTime",

@@ -302,3 +302,29 @@ fn the_mutants_are_noticed() {
     let zones = a_replica_needs_three_zones_that_share_each_shard;
     assert_noticed(Mutant("ReplicaWithoutVoter"), zones, "in one zone");
 }
+
+#[test]
+fn a_restored_table_gets_its_replicas_only_in_the_same_zones() {
+    use inherit::Extent::{All, Basic};
+    let source = after(strong());
+    for (zones, extent, keeps) in [
+        ("a b c", All, true),
+        ("a b d", All, false),
+        ("- - -", All, false),
+        ("a b c", Basic, false),
+    ] {
+        let site = inherit::Site {
+            zones: Some(in_zones(zones)),
+            stream_shard_age: std::time::Duration::ZERO,
+        };
+        let mut table = placed(&[0, 1, 2]);
+        inherit::inherit(&mut table.settings, &source, None, extent, &site);
+        // A restore can be cancelled.
+        delete(&table, "a").unwrap();
+        let pending = inherit::Pending::of(&table.settings).unwrap().unwrap();
+        pending.apply(&mut table);
+        assert_eq!(delete(&table, "a").is_err(), keeps, "{zones}");
+        let omitted = &stored(&table.settings)["RestoreSummary"][inherit::OMITTED];
+        assert_eq!(omitted[0] == "Replicas", !keeps, "{zones}");
+    }
+}

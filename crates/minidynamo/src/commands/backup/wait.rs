@@ -20,6 +20,7 @@ const EXPLAIN_AFTER: Duration = Duration::from_secs(5);
 const TEMPORARY: [u8; 2] = [5, 6];
 
 /// How far one piece of work is.
+#[derive(Default)]
 pub(crate) struct Progress {
     pub(crate) done: u64,
     /// An estimate.
@@ -38,20 +39,43 @@ pub(crate) async fn for_all(
     unit: &'static str,
     progress: impl Fn(usize, &Value) -> Progress,
 ) -> Result<Vec<Value>, Failure> {
+    let mut responses = vec![Value::Null; requests.len()];
+    let keep = async |index: usize, response: Result<Value, Failure>| {
+        responses[index] = response?;
+        Ok(())
+    };
+    for_each(context, (operation, requests), tables, unit, progress, keep).await?;
+    Ok(responses)
+}
+
+/// The same, but it passes each last response or error to `ended` at once, with the request's index.
+pub(crate) async fn for_each(
+    context: &Context,
+    (operation, requests): (&str, &[Value]),
+    tables: &[String],
+    unit: &'static str,
+    progress: impl Fn(usize, &Value) -> Progress,
+    mut ended: impl AsyncFnMut(usize, Result<Value, Failure>) -> Result<(), Failure>,
+) -> Result<(), Failure> {
     let bar = bar(unit);
-    let mut latest: Vec<Option<(Progress, Value)>> = requests.iter().map(|_| None).collect();
-    let is_open = |it: &Option<(Progress, Value)>| it.as_ref().is_none_or(|it| !it.0.has_ended);
+    let mut latest: Vec<_> = requests.iter().map(|_| Progress::default()).collect();
     let mut pause = PAUSE.0;
     let (mut delays, mut quiet_since) = (Delays::default(), Instant::now());
     loop {
-        for (index, slot) in latest.iter_mut().enumerate().filter(|it| is_open(it.1)) {
-            let response = retried(context, operation, &requests[index]).await?;
-            *slot = Some((progress(index, &response), response));
+        for (index, slot) in latest.iter_mut().enumerate().filter(|it| !it.1.has_ended) {
+            let response = retried(context, operation, &requests[index]).await;
+            match &response {
+                Ok(response) => *slot = progress(index, response),
+                Err(_) => slot.has_ended = true,
+            }
+            if slot.has_ended {
+                ended(index, response).await?;
+            }
         }
-        if !latest.iter().any(is_open) {
-            return Ok(latest.into_iter().flatten().map(|it| it.1).collect());
+        if latest.iter().all(|it| it.has_ended) {
+            return Ok(());
         }
-        let all = latest.iter().flatten().map(|it| &it.0);
+        let all = latest.iter();
         bar.set_length(all.clone().map(|it| it.total.max(it.done)).sum());
         let done: u64 = all.map(|it| it.done).sum();
         if done != bar.position() {

@@ -10,7 +10,7 @@ use crate::commands::backup::catalog::{Backup, Status};
 use crate::moment;
 
 /// After a total loss, a history counts if it ends at most this long before the newest one.
-const LAST_HOUR_MILLIS: u64 = 3_600_000;
+pub(super) const LAST_HOUR_MILLIS: u64 = 3_600_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Choice<'a> {
@@ -35,6 +35,12 @@ pub(super) fn check_cluster(
         Some(_) => "the backup store has nothing of that cluster",
         None => "--all needs --from-cluster",
     };
+    Err(with_clusters(problem, backups, own))
+}
+
+/// Adds the other clusters in the store to an error.
+pub(super) fn with_clusters(problem: &str, backups: &[Backup], own: &str) -> String {
+    let clusters: BTreeSet<_> = backups.iter().map(|it| it.cluster.as_str()).collect();
     let described = clusters.into_iter().filter(|it| *it != own).map(|cluster| {
         let backups = backups.iter().filter(|it| it.cluster == cluster);
         let times = backups.filter_map(|it| latest(it).or(it.time_millis));
@@ -44,11 +50,11 @@ pub(super) fn check_cluster(
         format!("{cluster}{}", last.unwrap_or_default())
     });
     let described: Vec<_> = described.collect();
-    Err(if described.is_empty() {
+    if described.is_empty() {
         format!("{problem}: the store has no other cluster, so check the routers' --backup-store")
     } else {
         format!("{problem}: choose among {}", described.join(", "))
-    })
+    }
 }
 
 /// These tables at a time. Without one, it is the latest that all of them have.
@@ -213,7 +219,7 @@ fn latest(history: &Backup) -> Option<u64> {
     Some(history.window?.latest_millis)
 }
 
-fn unusable(backup: &Backup) -> Option<String> {
+pub(super) fn unusable(backup: &Backup) -> Option<String> {
     match backup.status {
         Status::Creating => Some("its copy is not complete yet".to_owned()),
         Status::Failed => Some(backup.failure.clone().unwrap_or_default()),

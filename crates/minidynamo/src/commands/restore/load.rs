@@ -1,16 +1,18 @@
 //! Has the cluster create and fill the new tables, and waits for it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use client::Reason;
+use dynamodb::table::inherit::{self, Extent};
 use serde_json::{Value, json};
 
+use super::sources::folder;
 use super::{exists, settings};
 use crate::commands::Context;
 use crate::commands::backup::call;
 use crate::commands::backup::catalog::{Backup, millis};
 use crate::commands::backup::wait::{self, Progress};
-use crate::failure::Failure;
+use crate::failure::{Failure, ROUTER_UNAVAILABLE};
 use crate::{moment, output};
 
 /// The restore of one table.
@@ -21,6 +23,8 @@ pub(super) struct Restore<'a> {
     time: Option<u64>,
     /// This or an earlier run of the command has created the target.
     has_begun: bool,
+    /// The response that has `SourceItemCount` and `SourceSettings`.
+    about_source: Value,
 }
 
 impl<'a> Restore<'a> {
@@ -30,6 +34,7 @@ impl<'a> Restore<'a> {
             target,
             time,
             has_begun: false,
+            about_source: Value::Null,
         }
     }
 
@@ -43,21 +48,47 @@ impl<'a> Restore<'a> {
         context: &Context,
         may_continue: bool,
     ) -> Result<(), Failure> {
-        match call(context, "DescribeTable", &self.describe()).await {
-            Err(failure) if failure.reason == Reason::TableNotFound.as_str() => {}
-            Err(failure) => return Err(failure),
-            Ok(found) if may_continue && self.is(&found["Table"]["RestoreSummary"]) => {
-                self.has_begun = true;
-            }
-            Ok(_) => return Err(exists(&self.target)),
+        match self.existing_summary(context).await? {
+            None => {}
+            Some(summary) if may_continue && self.is(&summary) => self.has_begun = true,
+            Some(_) => return Err(exists(&self.target)),
         }
         Ok(())
+    }
+
+    /// The same for `--everything`. In a drill the source's cluster goes on, so an earlier run may have
+    /// taken an older backup of the table.
+    pub(super) async fn check_replacement(&mut self, context: &Context) -> Result<(), Failure> {
+        let Some(summary) = self.existing_summary(context).await? else {
+            return Ok(());
+        };
+        let arn = summary["SourceBackupArn"].as_str().unwrap_or_default();
+        let is_earlier_run = summary[inherit::MEMBER] == json!(Extent::All)
+            && summary[inherit::SOURCE_CLUSTER] == self.source.cluster
+            && folder(arn) == folder(self.source.label());
+        if !is_earlier_run && !self.is(&summary) {
+            return Err(Failure::new(
+                "another table has its name: delete that, or use --suffix",
+            ));
+        }
+        self.has_begun = true;
+        Ok(())
+    }
+
+    /// The target's `RestoreSummary`, which may be null. `None` if there is no such table.
+    async fn existing_summary(&self, context: &Context) -> Result<Option<Value>, Failure> {
+        match call(context, "DescribeTable", &self.describe()).await {
+            Err(failure) if failure.reason == Reason::TableNotFound.as_str() => Ok(None),
+            found => Ok(Some(found?["Table"]["RestoreSummary"].take())),
+        }
     }
 
     /// Whether a `RestoreSummary` has the same source and time.
     fn is(&self, summary: &Value) -> bool {
         let time = millis(&summary["RestoreDateTime"]);
+        let cluster = summary[inherit::SOURCE_CLUSTER].as_str();
         summary["SourceBackupArn"] == self.source.label()
+            && cluster.is_none_or(|it| it == self.source.cluster)
             && self.time.is_none_or(|wanted| Some(wanted) == time)
     }
 
@@ -65,9 +96,28 @@ impl<'a> Restore<'a> {
         json!({ "TableName": self.target })
     }
 
-    /// Returns a response with `SourceItemCount` and `SourceSettings`.
-    async fn begin(&self, context: &Context) -> Result<Value, Failure> {
-        let mut request = json!({ "TargetTableName": self.target });
+    /// Has the cluster create the table, unless an earlier run has done that.
+    pub(super) async fn begin(
+        &mut self,
+        context: &Context,
+        inherits: Option<Extent>,
+    ) -> Result<(), Failure> {
+        self.about_source = match self.request(context, inherits).await {
+            // A policy may allow the restore, but not each of the settings.
+            Err(failure)
+                if inherits == Some(Extent::Basic)
+                    && failure.reason == Reason::PermissionDenied.as_str() =>
+            {
+                self.request(context, None).await?
+            }
+            response => response?,
+        };
+        self.has_begun = true;
+        Ok(())
+    }
+
+    async fn request(&self, context: &Context, inherits: Option<Extent>) -> Result<Value, Failure> {
+        let mut request = json!({ "TargetTableName": self.target, inherit::MEMBER: inherits });
         if let Some(time) = self.time {
             request["RestoreDateTime"] = (time as f64 / 1000.0).into();
         }
@@ -79,13 +129,23 @@ impl<'a> Restore<'a> {
             return call(context, "RestoreTableToPointInTime", &request).await;
         };
         if self.has_begun {
-            return call(context, "DescribeBackup", &json!({ "BackupArn": arn })).await;
+            return call(context, "DescribeBackup", &self.source.request()).await;
         }
         request["BackupArn"] = arn.as_str().into();
+        request["ClusterId"] = self.source.cluster.as_str().into();
         call(context, "RestoreTableFromBackup", &request).await
     }
 
-    fn line(&self, table: &Value, json: bool) -> String {
+    /// Makes sure that the loaded table has its settings. Returns remarks on those that it can't have.
+    pub(super) async fn settle(
+        &self,
+        context: &Context,
+        table: &Value,
+    ) -> Result<Vec<String>, Failure> {
+        settings::complete(context, table, &self.about_source["SourceSettings"]).await
+    }
+
+    pub(super) fn line(&self, table: &Value, json: bool) -> String {
         let (source, target) = (&self.source.table, &self.target);
         let time = restored_time(table).unwrap_or_default();
         if json {
@@ -99,62 +159,106 @@ impl<'a> Restore<'a> {
     }
 }
 
-/// Does all restores, and prints a line for each table that serves. Returns a message for each one
-/// that has failed.
+/// Does all restores, and prints a line for each table that serves. Returns the errors of single
+/// tables.
 pub(super) async fn all(
     context: &Context,
     restores: &mut [Restore<'_>],
     with_settings: bool,
-) -> Result<Vec<String>, Failure> {
-    let (mut sources, mut present) = (Vec::new(), None);
+) -> Result<Vec<Failure>, Failure> {
+    let mut present = None;
     for restore in restores.iter_mut() {
         // The cluster's clocks say what the present is. The first answer fixes it for all tables.
         let is_present = restore.time.is_none() && restore.source.continuous;
         if is_present {
             restore.time = present;
         }
-        let response = restore.begin(context).await?;
-        restore.has_begun = true;
-        present = present.or(restored_time(&response["TableDescription"]));
-        sources.push(response);
+        restore
+            .begin(context, with_settings.then_some(Extent::Basic))
+            .await?;
+        present = present.or(restored_time(&restore.about_source["TableDescription"]));
     }
+    let mut failures = Vec::new();
+    let mut served = BTreeMap::new();
+    let conclude = async |index: usize, table: Result<Value, Failure>| {
+        let table = match table {
+            Ok(table) => table,
+            Err(failure) => return failures.push(failure),
+        };
+        let restore = &restores[index];
+        let name = &restore.target;
+        let mut remarks = Vec::new();
+        if with_settings {
+            match restore.settle(context, &table).await {
+                Ok(notes) => remarks = notes,
+                Err(failure) => failures
+                    .push(failure.with_advice(&format!("table {name} lacks some of its settings"))),
+            }
+        } else if let Some(names) = settings::names(&restore.about_source["SourceSettings"]) {
+            remarks.push(format!(
+                "note: without --with-settings, table {name} does not get its source's {names}"
+            ));
+        }
+        served.insert(index, (table, remarks));
+    };
+    await_each(context, restores, conclude).await?;
+    warn_of_times(served.values().map(|(table, _)| table));
+    for (index, (table, remarks)) in served {
+        for remark in remarks {
+            output::remark(&remark);
+        }
+        output::print(&restores[index].line(&table, context.json()))?;
+    }
+    Ok(failures)
+}
+
+/// Waits for restores that have begun. As soon as one ends, `ended` gets its index, and the
+/// description of its table or its error.
+pub(super) async fn await_each(
+    context: &Context,
+    restores: &[Restore<'_>],
+    mut ended: impl AsyncFnMut(usize, Result<Value, Failure>),
+) -> Result<(), Failure> {
     let requests: Vec<_> = restores.iter().map(Restore::describe).collect();
+    let targets: Vec<_> = restores.iter().map(|it| it.target.clone()).collect();
     let progress = |index: usize, response: &Value| {
-        let total = sources[index]["SourceItemCount"].as_u64();
+        let total = restores[index].about_source["SourceItemCount"].as_u64();
         progress(&response["Table"], total.unwrap_or_default())
     };
-    let targets: Vec<_> = restores.iter().map(|it| it.target.clone()).collect();
-    let ended = wait::for_all(
+    let pass_on = async |index: usize, response: Result<Value, Failure>| {
+        let name = &targets[index];
+        let table = match response {
+            // The other tables would only wait for the same timeout.
+            Err(failure) if failure.reason == ROUTER_UNAVAILABLE => return Err(failure),
+            Err(failure) => {
+                Err(failure.with_advice(&format!("the restore of table {name} can't be followed")))
+            }
+            Ok(response) => match failure(&response["Table"]) {
+                Some(why) => Err(Failure::new(format!(
+                    "the restore of table {name} has failed: {why}; remove the table with `minidynamo delete-table {name}`"
+                ))),
+                None => Ok(response["Table"].clone()),
+            },
+        };
+        ended(index, table).await;
+        Ok(())
+    };
+    wait::for_each(
         context,
         ("DescribeTable", &requests),
         &targets,
         "items",
         progress,
+        pass_on,
     )
-    .await?;
-    let times: BTreeSet<_> = ended.iter().map(|it| restored_time(&it["Table"])).collect();
+    .await
+}
+
+pub(super) fn warn_of_times<'a>(tables: impl Iterator<Item = &'a Value>) {
+    let times: BTreeSet<_> = tables.map(restored_time).collect();
     if times.len() > 1 {
         output::remark("warning: the times differ, so a transaction may be restored in part");
     }
-    let mut failures = Vec::new();
-    for ((restore, source), response) in restores.iter().zip(&sources).zip(&ended) {
-        let (name, table) = (&restore.target, &response["Table"]);
-        if let Some(why) = failure(table) {
-            failures.push(format!(
-                "the restore of table {name} has failed: {why}; remove the table with `minidynamo delete-table {name}`"
-            ));
-            continue;
-        }
-        if with_settings {
-            settings::apply(context, table, &source["SourceSettings"]).await?;
-        } else if let Some(names) = settings::names(&source["SourceSettings"]) {
-            output::remark(&format!(
-                "note: without --with-settings, table {name} does not get its source's {names}"
-            ));
-        }
-        output::print(&restore.line(table, context.json()))?;
-    }
-    Ok(failures)
 }
 
 /// A restore has ended when the table serves and its indexes are filled.

@@ -1,17 +1,68 @@
-//! Gives a restored table the settings that a restore leaves off.
+//! Makes sure that a restored table has the settings that a plain restore leaves off.
+//!
+//! The cluster usually turns them on before the table serves. Until an upgrade from 0.5.0 is finished,
+//! the command does that afterwards.
 
+use dynamodb::table::inherit::{self, Extent, Omission};
+use dynamodb::tags;
+use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use crate::commands::Context;
-use crate::commands::backup::call;
+use crate::commands::backup::{call, catalog};
 use crate::failure::Failure;
 
 const STREAM: &str = "StreamSpecification";
 const PROTECTION: &str = "DeletionProtectionEnabled";
 
 /// `table` is the description of the new table, and `wanted` the `SourceSettings` of the old one.
+/// Returns remarks on the settings that the table can't have.
+pub(super) async fn complete(
+    context: &Context,
+    table: &Value,
+    wanted: &Value,
+) -> Result<Vec<String>, Failure> {
+    let name = table["TableName"].as_str().unwrap_or_default();
+    let summary = &table["RestoreSummary"];
+    let note = |what: &str| format!("note: table {name} does not get its source's {what}");
+    if summary[inherit::MEMBER].is_null() {
+        apply(context, table, wanted).await?;
+        let mut all_tags = wanted["Tags"].as_array().into_iter().flatten();
+        let has_shards = all_tags.any(|it| it["Key"] == tags::SHARDS);
+        return Ok(Vec::from_iter(
+            has_shards.then(|| note(&format!("tag {}", tags::SHARDS))),
+        ));
+    }
+    let mut remarks = Vec::new();
+    let mut failures = Vec::new();
+    for omitted in summary[inherit::OMITTED].as_array().into_iter().flatten() {
+        match Omission::deserialize(omitted) {
+            Ok(Omission::SyncTags) => remarks.push(note("tags of `sync`")),
+            Ok(Omission::LocalOnly) => remarks.push(note("settings that only `local` has")),
+            Ok(Omission::Replicas) if summary[inherit::MEMBER] == json!(Extent::Basic) => remarks.push(note("replicas")),
+            Ok(Omission::Replicas) if table["Replicas"][0].is_null() => failures.push(Failure::new(
+                "its replicas need the zones and settings of its old cluster: add them with UpdateTable",
+            )),
+            Ok(Omission::Recovery) if !has_recovery(context, name).await? => failures.push(Failure::new(format!(
+                "the backup store took no write for its point-in-time recovery: run `minidynamo backup enable {name} --days {}`",
+                wanted["RecoveryPeriodInDays"].as_u64().unwrap_or(dynamodb::backup::MAX_DAYS.into())
+            ))),
+            // The operator has added it since.
+            Ok(Omission::Replicas | Omission::Recovery) => {}
+            Err(_) => failures.push(Failure::new(format!("the cluster has omitted {omitted}"))),
+        }
+    }
+    Failure::join(failures).map(|()| remarks)
+}
+
+async fn has_recovery(context: &Context, table: &str) -> Result<bool, Failure> {
+    let request = json!({ "TableName": table });
+    let response = call(context, "DescribeContinuousBackups", &request).await?;
+    Ok(catalog::recovery(&response).is_some())
+}
+
 /// What the table has already is skipped, so that an interrupted command can be repeated.
-pub(super) async fn apply(context: &Context, table: &Value, wanted: &Value) -> Result<(), Failure> {
+async fn apply(context: &Context, table: &Value, wanted: &Value) -> Result<(), Failure> {
     let name = &table["TableName"];
     let update = async |operation: &str, member: &str, value: &Value| {
         call(
@@ -20,38 +71,46 @@ pub(super) async fn apply(context: &Context, table: &Value, wanted: &Value) -> R
             &json!({ "TableName": name, member: value }),
         )
         .await
+        .err()
     };
-    if wanted["Tags"]
-        .as_array()
-        .is_some_and(|tags| !tags.is_empty())
-    {
-        let request = json!({ "ResourceArn": table["TableArn"], "Tags": wanted["Tags"] });
+    let mut failures = Vec::new();
+    // Only a new table can get the tag for its shards.
+    let all_tags = wanted["Tags"].as_array().into_iter().flatten();
+    let added: Vec<_> = all_tags.filter(|it| it["Key"] != tags::SHARDS).collect();
+    if !added.is_empty() {
+        let request = json!({ "ResourceArn": table["TableArn"], "Tags": added });
         // Its response is empty, which is no JSON.
         let client = context.client.with_timeout(context.admin_timeout);
-        client.dynamodb("TagResource", &request.to_string()).await?;
+        let tagged = client.dynamodb("TagResource", &request.to_string()).await;
+        failures.extend(tagged.err().map(Failure::from));
     }
-    // The stream precedes expiry, so that it reports the items that expire at once.
     if wanted[STREAM]["StreamEnabled"] == true && table[STREAM]["StreamEnabled"] != true {
-        update("UpdateTable", STREAM, &wanted[STREAM]).await?;
+        failures.extend(update("UpdateTable", STREAM, &wanted[STREAM]).await);
     }
     if let Some(days) = wanted["RecoveryPeriodInDays"].as_u64() {
         let value = json!({ "PointInTimeRecoveryEnabled": true, "RecoveryPeriodInDays": days });
-        update(
-            "UpdateContinuousBackups",
-            "PointInTimeRecoverySpecification",
-            &value,
-        )
-        .await?;
+        failures.extend(
+            update(
+                "UpdateContinuousBackups",
+                "PointInTimeRecoverySpecification",
+                &value,
+            )
+            .await,
+        );
     }
+    if wanted[PROTECTION] == true && table[PROTECTION] != true {
+        failures.extend(update("UpdateTable", PROTECTION, &true.into()).await);
+    }
+    // TTL deletes items at once, so it begins only if the stream and the history can record that.
+    Failure::join(failures)?;
     if let Some(attribute) = wanted["TimeToLiveAttribute"].as_str() {
         let expiry = call(context, "DescribeTimeToLive", &json!({ "TableName": name })).await?;
         if expiry["TimeToLiveDescription"]["AttributeName"] != attribute {
             let value = json!({ "AttributeName": attribute, "Enabled": true });
-            update("UpdateTimeToLive", "TimeToLiveSpecification", &value).await?;
+            return update("UpdateTimeToLive", "TimeToLiveSpecification", &value)
+                .await
+                .map_or(Ok(()), Err);
         }
-    }
-    if wanted[PROTECTION] == true && table[PROTECTION] != true {
-        update("UpdateTable", PROTECTION, &true.into()).await?;
     }
     Ok(())
 }

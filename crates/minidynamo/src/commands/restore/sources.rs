@@ -2,8 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use client::Reason;
+use dynamodb::backup::survey::Request;
 use serde_json::json;
 
+use super::survey::Survey;
 use super::{Args, choice};
 use crate::commands::Context;
 use crate::commands::backup::catalog::{self, Backup, Status};
@@ -17,6 +20,14 @@ pub(super) async fn find(
 ) -> Result<Vec<Backup>, Failure> {
     let own = context.client.backup_cluster().await?;
     let wanted = args.from_cluster.as_deref();
+    if args.all
+        && let Some(cluster) = wanted.filter(|it| *it != own)
+    {
+        let surveyed = of_cluster(cluster, args.backup.as_deref(), context).await?;
+        if !surveyed.is_empty() {
+            return Ok(surveyed);
+        }
+    }
     let check =
         |all: &[Backup]| choice::check_cluster(all, wanted, &own, args.all).map_err(Failure::usage);
     let mut backups = match &args.backup {
@@ -41,6 +52,30 @@ pub(super) async fn find(
     Ok(backups)
 }
 
+/// The sources for `--all`. Empty if the router is too old for a survey, or has nothing to show.
+async fn of_cluster(
+    cluster: &str,
+    name: Option<&str>,
+    context: &Context,
+) -> Result<Vec<Backup>, Failure> {
+    let Ok(cluster) = cluster.parse() else {
+        return Ok(Vec::new());
+    };
+    let request = Request {
+        cluster,
+        after: None,
+        with_deleted: true,
+    };
+    let survey = match Survey::read(context, request, name).await {
+        Err(failure) if failure.reason == Reason::PermissionDenied.as_str() => None,
+        survey => survey?,
+    };
+    let tables = survey.into_iter().flat_map(|it| it.tables);
+    let mut backups: Vec<_> = tables.flat_map(|it| it.backups).collect();
+    backups.sort_by(|a, b| a.arn.cmp(&b.arn));
+    Ok(backups)
+}
+
 /// Looks further back for the tables whose newest backups have another name, or can't be restored.
 async fn add_older(
     backups: &mut Vec<Backup>,
@@ -56,9 +91,9 @@ async fn add_older(
                 .iter()
                 .rev()
                 .filter(|it| it.table == *table && !it.continuous);
-            let newest = newest_first.clone().next().map(folder);
+            let newest = newest_first.clone().next().map(|it| folder(it.label()));
             !newest_first
-                .filter(|it| Some(folder(it)) == newest)
+                .filter(|it| Some(folder(it.label())) == newest)
                 .any(|it| it.status == Status::Available && it.name.as_deref() == Some(name))
         });
         for table in &tables {
@@ -73,6 +108,6 @@ async fn add_older(
 }
 
 /// An ARN ends with a part of its table's id.
-fn folder(backup: &Backup) -> Option<&str> {
-    backup.label().rsplit('-').next()
+pub(super) fn folder(arn: &str) -> Option<&str> {
+    arn.rsplit('-').next()
 }

@@ -7,7 +7,7 @@ use std::convert::Infallible;
 use std::ops::Range;
 use std::time::Duration;
 
-use backup::{End, Ending, Folder, Gap, Manifest, Timeline};
+use backup::{End, Ending, Folder, Gap, Info, Manifest, Timeline};
 use model::{Archive, Consistency, TableId, Timestamp};
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
@@ -226,6 +226,7 @@ impl<'a> Archiver<'a> {
     /// `is_old`: the router that got the call has had enough time to write `archive.json`.
     async fn on_demand(&mut self, is_old: bool) -> Result<(), Error> {
         let info = self.folder.info().await.map_err(as_broken)?;
+        self.refuse_foreign(info.as_ref()).await?;
         let Some(time) = info.and_then(|info| info.time) else {
             let waits = "a backup waits for the router that began it, or routers have different backup stores";
             return if is_old {
@@ -274,7 +275,29 @@ impl<'a> Archiver<'a> {
                 "the backup store has lost change files".to_owned(),
             ));
         }
+        let info = self.reporter.retry(|| self.readable_info()).await;
+        self.refuse_foreign(info.as_ref()).await?;
         self.complete(id, &manifest).await
+    }
+
+    async fn readable_info(&self) -> Result<Option<Info>, backup::Error> {
+        match self.folder.info().await {
+            Err(error) if error.is_damage() => Ok(None),
+            info => info,
+        }
+    }
+
+    /// A copy of the cluster may have begun a backup with the same number. The folder then belongs
+    /// to the one whose `archive.json` it has.
+    async fn refuse_foreign(&self, info: Option<&Info>) -> Result<(), Error> {
+        let id = self.folder.id;
+        let table = shards::current(self.admin, id.table)?;
+        if let Some(info) = info
+            && fork::leaves_for(self.admin, &table.value, id, info).await?
+        {
+            return Err(Error::Delayed(fork::reason(id.cluster)));
+        }
+        Ok(())
     }
 
     /// Writes the manifest. A passing failure of the store must not cost the whole copy.

@@ -3,9 +3,9 @@
 
 use std::ops::RangeInclusive;
 
-use ::dynamodb::backup::key;
+use ::dynamodb::backup::{BackupArn, key};
 use backup::{Definition, End, Ending, Folder, Info};
-use model::{ArchiveId, Table, TableName, Timestamp};
+use model::{ArchiveId, Table, Timestamp};
 
 use super::{Error, own_cluster, period_millis, period_start, record, repository};
 use crate::core::admin::Admin;
@@ -54,30 +54,36 @@ pub(crate) struct History {
 /// Chooses archives by their `archive.json`.
 type Filter<'a> = &'a (dyn Fn(ArchiveId, &Info) -> bool + Sync);
 
-/// The backup of a table with this name that has this [`key`].
-pub(crate) async fn find(
-    admin: &Admin,
-    table: &TableName,
-    wanted: (u64, u32),
-) -> Result<Option<Backup>, Error> {
+/// A cluster and its copy can have backups with the same ARN. Unless the request names a cluster,
+/// this one's comes first.
+pub(crate) async fn find(admin: &Admin, arn: &BackupArn) -> Result<Option<Backup>, Error> {
+    let Some(wanted) = arn.key else {
+        return Ok(None);
+    };
     let repository = repository(admin)?;
-    let number = wanted.0;
-    let tables = repository.tables().await?.into_iter();
-    let ids = tables.map(|(cluster, table)| ArchiveId {
-        number,
-        table,
-        cluster,
-    });
-    for id in ids.filter(|id| key(*id) == wanted) {
-        if let Some(backup) = read(admin, &repository.folder(id), &|_, info| {
-            info.table.name == *table
-        })
-        .await?
-        {
-            return Ok(Some(backup));
+    let mut foreign = Vec::new();
+    for (cluster, table) in repository.tables().await? {
+        let id = ArchiveId {
+            number: wanted.0,
+            table,
+            cluster,
+        };
+        if key(id) != wanted || arn.cluster.is_some_and(|it| it != cluster) {
+            continue;
         }
+        let has_name = |_, info: &Info| info.table.name == arn.table;
+        let found = read(admin, &repository.folder(id), &has_name).await?;
+        if found.is_some() && cluster == own_cluster(admin)? {
+            return Ok(found);
+        }
+        foreign.extend(found);
     }
-    Ok(None)
+    if foreign.len() > 1 {
+        return Err(Error::Broken(
+            "several copies of a cluster have a backup with this ARN: choose one with `minidynamo restore --from-cluster`".to_owned(),
+        ));
+    }
+    Ok(foreign.pop())
 }
 
 /// `None` if the archive is not wanted, is being written for point-in-time restore, or offers
@@ -229,9 +235,16 @@ async fn history(admin: &Admin, folder: &Folder) -> Result<Option<State>, Error>
         .table
         .recovery_days
         .unwrap_or(backup::MAX_RECOVERY_DAYS);
-    let start = period_start(admin, days);
+    let mut start = period_start(admin, days);
     // Only its own cluster removes an archive, so that of a lost cluster never expires.
     let is_own = folder.id.cluster == own_cluster(admin)?;
+    if !is_own && let Some(end) = timeline.resolved() {
+        // Its last hour stays, so that the tables of that cluster have a time in common.
+        start = start.min(
+            end.ended_millis()
+                .saturating_sub(period_millis(admin, 1) / 24),
+        );
+    }
     let Some(window) = timeline
         .window(start)
         .filter(|it| !is_own || *it.end() >= start)

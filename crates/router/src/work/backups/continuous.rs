@@ -239,9 +239,28 @@ async fn begin(
     deadline: Instant,
 ) -> Result<Option<u64>, Error> {
     let table = &entry.value;
-    let (items, bytes) = describe::size(admin, table).await;
+    let size = describe::size(admin, table).await;
     let id = record::next_archive(admin, table, Kind::Continuous).await?;
-    let folder = own_folder(admin, table.id, id)?;
+    create_folder(admin, table, size, id, gap).await?;
+    let mut backups = table.features.backups.clone();
+    backups.archives.retain(|it| !it.is_continuous());
+    backups.archives.push(Archive {
+        id,
+        recovery_days: Some(days),
+    });
+    let is_set =
+        record::set_with(admin, entry, settings, (id, backups), deadline.max(soon())).await?;
+    Ok(is_set.then_some(id))
+}
+
+/// Writes the `archive.json` of a history, which must precede the change of the table's record.
+pub(super) async fn create_folder(
+    admin: &Admin,
+    table: &Table,
+    (items, bytes): (u64, u64),
+    id: u64,
+    gap: Option<Gap>,
+) -> Result<(), Error> {
     let info = Info {
         table: Definition::of(table),
         items,
@@ -253,16 +272,7 @@ async fn begin(
         has_subfolders: false,
         scheduled: None,
     };
-    folder.write_info(&info).await?;
-    let mut backups = table.features.backups.clone();
-    backups.archives.retain(|it| !it.is_continuous());
-    backups.archives.push(Archive {
-        id,
-        recovery_days: Some(days),
-    });
-    let is_set =
-        record::set_with(admin, entry, settings, (id, backups), deadline.max(soon())).await?;
-    Ok(is_set.then_some(id))
+    Ok(own_folder(admin, table.id, id)?.write_info(&info).await?)
 }
 
 /// Runs rounds until all writes that were confirmed before the call can be restored. Returns the

@@ -4,16 +4,18 @@
 //! writes. So rounds check the files that others have added. If the shards took no part in the round
 //! of such a file, the cluster takes a new id in the backup store and begins all archives again.
 //! The old folder then counts as another cluster's.
+//!
+//! Without a history, the [stamps] of backups on demand give a copy away.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use backup::{ChangeFiles, Ending, FileName, Folder, Header};
+use backup::{ChangeFiles, Ending, FileName, Folder, Header, Info, stamps};
 use coordination::CreateMode;
 use coordination::records::Record as _;
 use coordination::tree::Node;
 use futures::future::join;
-use model::{ArchiveId, Breakage, ClusterId, Timestamp};
+use model::{ArchiveId, Breakage, ClusterId, Table, Timestamp};
 use tokio::time::{Instant, timeout_at};
 use tracing::warn;
 
@@ -25,6 +27,8 @@ use crate::core::directory::{read, unavailable};
 
 /// A check also covers this many earlier numbers, because a file may arrive late.
 const LOOK_BACK: u64 = 2;
+/// A copy's backup may be just before or after the cluster's own.
+const CHECKED_BACKUPS: usize = 2;
 /// A directory with millions of files lists slowly. So a check rests this many times as long as its
 /// list took.
 const REST_FACTOR: u32 = 20;
@@ -119,7 +123,7 @@ async fn judge(
     match is_own(&answers) {
         Some(true) => Ok(()),
         Some(false) => {
-            take_id(admin, id.cluster, ClusterId(rand::random())).await?;
+            leave(admin, id.cluster).await?;
             Err(Error::Delayed(reason(id.cluster)))
         }
         None => Err(Error::Delayed(answers.lack.unwrap_or_else(|| {
@@ -157,6 +161,51 @@ fn is_own(header: &Header, answers: &Answers) -> Option<bool> {
         return Some(false);
     }
     (knowing > 0 || answers.has_all_rounds()).then_some(knowing > 0)
+}
+
+/// Leaves the folder if a copy of the cluster has made one of the table's newest backups.
+pub(super) async fn check_backups(admin: &Admin, table: &Table) -> Result<(), Error> {
+    let repository = repository(admin)?;
+    let folder = (own_cluster(admin)?, table.id);
+    let first = stamps::first_known(&table.features);
+    let mut ids = repository.archives_from(folder, first, usize::MAX).await?;
+    ids.retain(|it| !record::is_continuous(it.number));
+    for id in ids.into_iter().rev().take(CHECKED_BACKUPS) {
+        match repository.folder(id).info().await {
+            Ok(Some(info)) if leaves_for(admin, table, id, &info).await? => break,
+            Err(error) if !error.is_damage() => return Err(error.into()),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Leaves the folder if a copy of the cluster has made this backup. Returns whether it has.
+pub(super) async fn leaves_for(
+    admin: &Admin,
+    table: &Table,
+    id: ArchiveId,
+    info: &Info,
+) -> Result<bool, Error> {
+    let is_foreign = |it: &Table| {
+        it.id == id.table && stamps::is_foreign(&it.features, id.number, &info.table.features)
+    };
+    if !is_foreign(table) {
+        return Ok(false);
+    }
+    // The record may be old, or ZooKeeper may have lost the stamp.
+    record::check_features(admin, table).await?;
+    let latest = admin.directory.look_up(table.name.clone(), soon()).await?;
+    let leaves = latest.is_some_and(|it| is_foreign(&it.value));
+    if leaves {
+        leave(admin, id.cluster).await?;
+    }
+    Ok(leaves)
+}
+
+/// Takes a new id, and leaves this one to a copy of the cluster.
+pub(super) async fn leave(admin: &Admin, id: ClusterId) -> Result<(), Error> {
+    take_id(admin, id, ClusterId(rand::random())).await
 }
 
 /// Why the archives in the folder of this id get no further changes.

@@ -1,15 +1,21 @@
 //! Restores a table that has the mark `loading`, and clears the mark.
 
+use ::dynamodb::table::inherit::{Omission, Pending};
 use async_trait::async_trait;
 use backup::Target;
 use futures::TryFutureExt as _;
-use model::{ArchiveId, IndexWrite, TableId, Timestamp};
+use model::{Archive, ArchiveId, IndexWrite, Table, TableId, Timestamp};
+use tokio::time::Instant;
 use tracing::{info, warn};
 
-use super::{Error, record, repository};
+use super::record::Kind;
+use super::{Error, continuous, record, repository};
 use crate::core::admin::Admin;
+use crate::core::background::backoff::Backoff;
 use crate::core::background::loader::Loader;
 use crate::core::background::reporter::Topic;
+use crate::core::background::shards::soon;
+use crate::core::tables::describe;
 
 #[async_trait]
 impl Target for Loader<'_> {
@@ -56,11 +62,12 @@ async fn attempt(
 ) -> Result<(), Error> {
     let folder = repository(admin)?.folder(archive);
     let folder = folder.in_background(&admin.options.environment.scheduler);
-    let _permit = admin.shared.loads.acquire().await;
+    let permit = admin.shared.loads.acquire().await;
     let mut loader = Loader::new(admin, table).await?;
     match backup::replay(&folder, copy, time, &mut loader).await {
         Ok(()) => {
             info!(%table, %archive, "a restore has loaded all items");
+            drop(permit);
             finish(admin, table).await
         }
         Err(Error::Archive(damage)) if damage.is_damage() => {
@@ -75,9 +82,59 @@ async fn attempt(
     }
 }
 
-/// Clears the mark. The table serves once its global indexes are built.
+/// Clears the mark, and turns the [pending settings](Pending) on in the same write. The table serves
+/// once its global indexes are built.
 pub(crate) async fn finish(admin: &Admin, table: TableId) -> Result<(), Error> {
-    record::edit(admin, table, |backups| backups.loading = None).await
+    while let Some(entry) = record::latest(admin, table).await? {
+        let mut next = entry.value.clone();
+        if next.features.backups.loading.take().is_none() {
+            break;
+        }
+        let pending = match Pending::of(&next.settings) {
+            Ok(pending) => pending,
+            Err(error) => {
+                return fail(
+                    admin,
+                    table,
+                    &format!("its settings can't be read: {error}"),
+                )
+                .await;
+            }
+        };
+        // The version is also the id of its history, if it gets one.
+        next.features.version = record::next_archive(admin, &entry.value, Kind::Continuous).await?;
+        if let Some(pending) = pending {
+            pending.apply(&mut next);
+            if let Some(days) = pending.recovery_days {
+                add_history(admin, &mut next, days).await;
+            }
+        }
+        if record::replace(admin, &entry, next, soon()).await? {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// A store that can only be read must not keep the table from serving. The table's description then
+/// says that it lacks its history.
+async fn add_history(admin: &Admin, table: &mut Table, days: u32) {
+    let id = table.features.version;
+    let size = describe::size(admin, table).await;
+    let deadline = soon();
+    let mut backoff = Backoff::new();
+    while let Err(error) = continuous::create_folder(admin, table, size, id, None).await {
+        if Instant::now() >= deadline {
+            warn!(table = %table.name, %error, "a restored table gets no point-in-time recovery");
+            Omission::Recovery.note(&mut table.settings);
+            return;
+        }
+        backoff.pause().await;
+    }
+    table.features.backups.archives.push(Archive {
+        id,
+        recovery_days: Some(days),
+    });
 }
 
 /// Records why a table will never serve.

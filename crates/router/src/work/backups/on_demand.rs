@@ -8,8 +8,10 @@
 //!    of any confirmed write.
 //! 3. It closes them at *T*, so that all later writes are above it. Then it records *T*.
 
+use std::sync::Arc;
+
 use ::dynamodb::backup::key;
-use backup::{Definition, Info, Scheduled};
+use backup::{Definition, Info, Scheduled, stamps};
 use environment::join_all;
 use futures::future::try_join_all;
 use model::{Archive, ArchiveId, Level, LoadFrom, Table, TableId, TableName, Timestamp};
@@ -19,12 +21,13 @@ use watchdog::tasks::spawn_owned;
 
 use super::catalog::{Backup, State};
 use super::record::{Kind, Named};
-use super::{Error, close, own_cluster, own_folder, record, repository};
+use super::{Error, close, fork, own_cluster, own_folder, record, repository};
 use crate::core::access::clearance::Judged;
 use crate::core::admin::Admin;
 use crate::core::background::backoff::Backoff;
 use crate::core::background::shards::soon;
-use crate::core::tables::{A_MOMENT, describe};
+use crate::core::directory::nodes_of;
+use crate::core::tables::{A_MOMENT, describe, settings};
 
 /// The most backups of one table that run at a time.
 const MAX_RUNNING: usize = 32;
@@ -144,19 +147,39 @@ async fn add(
 ) -> Result<(Table, u64), Error> {
     loop {
         let entry = record::available(admin, name, deadline).await?;
-        let mut backups = entry.value.features.backups.clone();
-        if backups.on_demand().count() >= MAX_RUNNING {
+        let mut next = entry.value.clone();
+        if next.features.backups.on_demand().count() >= MAX_RUNNING {
             return Err(Error::TooManyBackups(name.0.clone()));
         }
         let id = record::next_archive(admin, &entry.value, kind).await?;
-        backups.archives.push(Archive {
+        next.features.version = id;
+        next.features.backups.archives.push(Archive {
             id,
             recovery_days: None,
         });
-        if record::set(admin, &entry, (id, backups), deadline).await? {
-            return Ok((entry.value.clone(), id));
+        if can_stamp(admin, &next).await? {
+            stamps::add(&mut next.features, id, rand::random());
+        }
+        if record::replace(admin, &entry, next.clone(), deadline).await? {
+            return Ok((next, id));
         }
     }
+}
+
+/// A shard takes a stamp only if all its members know the level, also those that are down.
+async fn can_stamp(admin: &Admin, table: &Table) -> Result<bool, Error> {
+    if table.features.level() >= stamps::LEVEL {
+        return Ok(true);
+    }
+    let snapshot = Arc::clone(&admin.directory.snapshot());
+    let knows = |node| {
+        snapshot
+            .members
+            .get(&node)
+            .is_some_and(|it| it.level >= stamps::LEVEL)
+    };
+    let members_know = nodes_of(table).into_iter().all(knows);
+    Ok(members_know && settings::all_know(admin, stamps::LEVEL).await?)
 }
 
 async fn fix_time(
@@ -180,13 +203,22 @@ async fn fix_time(
     }
     let sizes = describe::sizes(admin, archives.iter().map(|(table, _)| table).collect()).await;
     let size = |table: &Table| sizes.get(&table.id).copied().unwrap_or_default();
+    let late = |_| Error::Delayed("the backup store does not answer in time".to_owned());
+    // A copy of the cluster may have taken the same numbers, and its files must not be replaced.
+    for some in archives.chunks(AT_ONCE) {
+        let checks = some
+            .iter()
+            .map(|(table, _)| fork::check_backups(admin, table));
+        timeout_at(deadline, try_join_all(checks))
+            .await
+            .map_err(late)??;
+    }
     let mut backups = Vec::new();
     for some in archives.chunks(AT_ONCE) {
         let written = try_join_all(
             some.iter()
                 .map(|(table, id)| write_info(admin, (table, size(table)), *id, label, time)),
         );
-        let late = |_| Error::Delayed("the backup store does not answer in time".to_owned());
         backups.extend(timeout_at(deadline, written).await.map_err(late)??);
     }
     Ok(backups)

@@ -48,13 +48,19 @@ pub(super) async fn next_version(admin: &Admin, table: &Table) -> Result<u64, Er
     if table.state == TableState::Deleting {
         return Ok(table.features.version);
     }
+    check_features(admin, table).await?;
+    Ok(table.features.next_version(admin.now_millis()))
+}
+
+/// Fails while the shards have newer features than ZooKeeper.
+pub(super) async fn check_features(admin: &Admin, table: &Table) -> Result<(), Error> {
     if admin.has_lost_features(table, soon()).await? {
         let name = &table.name;
         return Err(Error::Delayed(format!(
             "the features of table {name} are changing: try again"
         )));
     }
-    Ok(table.features.next_version(admin.now_millis()))
+    Ok(())
 }
 
 /// What an archive is for. Its id tells that without the backup store.
@@ -91,7 +97,7 @@ pub(super) fn is_continuous(archive: u64) -> bool {
 }
 
 /// Records new archives. Returns false if the table has changed since it was read.
-pub(super) async fn set(
+async fn set(
     admin: &Admin,
     entry: &TableEntry,
     backups: (u64, Backups),
@@ -112,6 +118,16 @@ pub(super) async fn set_with(
     let mut next = entry.value.clone();
     next.settings = settings;
     (next.features.version, next.features.backups) = (version, backups);
+    replace(admin, entry, next, deadline).await
+}
+
+/// The same for any change of the settings and features.
+pub(super) async fn replace(
+    admin: &Admin,
+    entry: &TableEntry,
+    next: Table,
+    deadline: Instant,
+) -> Result<bool, Error> {
     let changed = settings::change(admin, entry, next, deadline).await?;
     // What follows must find the change in the directory.
     drop(
@@ -123,22 +139,26 @@ pub(super) async fn set_with(
     Ok(changed.is_some())
 }
 
+/// The latest record of the table with this id, if that still has its shards.
+pub(super) async fn latest(admin: &Admin, id: TableId) -> Result<Option<Arc<TableEntry>>, Error> {
+    let Ok(known) = current(admin, id) else {
+        return Ok(None);
+    };
+    let entry = admin
+        .directory
+        .look_up(known.value.name.clone(), soon())
+        .await?;
+    Ok(entry.filter(|it| it.value.id == id && has_shards(&it.value)))
+}
+
 /// Applies `edit` to the table with this id, if that still exists.
 pub(crate) async fn edit(
     admin: &Admin,
     id: TableId,
     edit: impl Fn(&mut Backups),
 ) -> Result<(), Error> {
-    let Ok(known) = current(admin, id) else {
-        return Ok(());
-    };
     loop {
-        let entry = admin
-            .directory
-            .look_up(known.value.name.clone(), soon())
-            .await?;
-        let is_alive = |it: &Arc<TableEntry>| it.value.id == id && has_shards(&it.value);
-        let Some(entry) = entry.filter(is_alive) else {
+        let Some(entry) = latest(admin, id).await? else {
             return Ok(());
         };
         let before = &entry.value.features.backups;

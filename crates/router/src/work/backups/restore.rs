@@ -4,6 +4,7 @@
 use std::ops::RangeInclusive;
 
 use ::dynamodb::backup::meant_millis;
+use ::dynamodb::tags;
 use ::dynamodb::time::utc;
 use backup::{Definition, Ending, Folder, Timeline};
 use model::table::default_shape;
@@ -16,8 +17,8 @@ use tokio::time::{Instant, timeout_at};
 use super::catalog::{Backup, State};
 use super::round::Writer;
 use super::{
-    Error, continuous, fork, own_cluster, own_folder, period_millis, period_start, repository,
-    search,
+    Error, cataloguer, continuous, fork, own_cluster, own_folder, period_millis, period_start,
+    repository, search,
 };
 use crate::core::admin::Admin;
 use crate::core::background::shards::{has_shards, soon};
@@ -40,6 +41,24 @@ pub(crate) struct Point {
     /// The numbers of the copy.
     pub(crate) items: u64,
     bytes: u64,
+    /// The number of data nodes of the table's cluster, if its catalogue was read.
+    source_nodes: Option<usize>,
+}
+
+impl Point {
+    /// Takes the table's definition from the catalogue of its cluster, unless that one is older.
+    pub(crate) async fn take_latest_settings(&mut self, admin: &Admin) -> Result<(), Error> {
+        let Some(catalogue) = cataloguer::readable(admin, self.archive.cluster).await? else {
+            return Ok(());
+        };
+        self.source_nodes = Some(catalogue.nodes);
+        if let Some(listed) = catalogue.contents.tables.get(&self.archive.table)
+            && listed.value.features.version >= self.table.features.version
+        {
+            self.table.clone_from(&listed.value);
+        }
+        Ok(())
+    }
 }
 
 /// The content of a backup. Only a continuous archive takes a time `at`, and has its newest moment
@@ -86,6 +105,7 @@ pub(crate) async fn of_backup(
                 table: backup.info.table.clone(),
                 items: manifest.items,
                 bytes: manifest.bytes,
+                source_nodes: None,
             })
         }
         (State::Available { .. }, _) => Err(Error::InvalidTime(
@@ -280,6 +300,7 @@ fn in_timeline(
         table,
         items: manifest.items,
         bytes: manifest.bytes,
+        source_nodes: None,
     })
 }
 
@@ -303,7 +324,9 @@ pub(crate) async fn begin(
         .dynamodb
         .as_ref()
         .is_some_and(|it| it.default_shards.is_some());
-    let for_nodes = if is_foreign && !has_default {
+    let was_chosen = point.table.settings.tags.contains_key(tags::SHARDS);
+    let may_have_grown = point.source_nodes.is_none_or(|it| it < nodes);
+    let for_nodes = if is_foreign && may_have_grown && !has_default && !was_chosen {
         default_shape(nodes, nodes).0
     } else {
         1

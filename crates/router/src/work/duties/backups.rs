@@ -55,10 +55,9 @@ pub(super) async fn run(admin: &Admin) {
 
 fn duties(table: &Table) -> impl Iterator<Item = Duty> {
     let backups = &table.features.backups;
-    let archives = backups
-        .archives
-        .iter()
-        .filter(|_| table.state == TableState::Available);
+    // A restored table has its history while its indexes are still being built.
+    let can_archive = table.state != TableState::Deleting && backups.loading.is_none();
+    let archives = backups.archives.iter().filter(move |_| can_archive);
     let can_load =
         table.state == TableState::Creating && table.configured == table.features.version;
     let loading = backups

@@ -7,7 +7,8 @@
 use ::dynamodb::access::{Right, matches};
 use ::dynamodb::permission::{self, Need};
 use ::triggers::{
-    Destination, Error, Exception, OWN_URL, Operation, Request, Settings, parse_tags, uuid_of_arn,
+    Destination, Error, Exception, FROM_OLDEST, OWN_URL, Operation, Request, Settings, Start,
+    parse_tags, uuid_of_arn,
 };
 use api::Reason;
 use serde_json::{Map, Value, json};
@@ -151,8 +152,13 @@ impl Calls<'_> {
                 {
                     return Err(Error::no_function());
                 }
+                let start = if request[FROM_OLDEST] == true {
+                    Start::TrimHorizon
+                } else {
+                    settings.start
+                };
                 catalog
-                    .create_trigger(settings, judged, self.call.deadline)
+                    .create_trigger(settings, start, judged, self.call.deadline)
                     .await?
             }
             Request::List(list) => {

@@ -7,7 +7,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::triggers::{Destination, Error, Exception, LastResult, Mapping, Settings};
+use ::triggers::{Destination, Error, Exception, LastResult, Mapping, Settings, Start};
 use api::Reason;
 use bytes::Bytes;
 use coordination::records::encode_body;
@@ -61,6 +61,7 @@ impl Catalog<'_> {
     pub(super) async fn create_trigger(
         &self,
         settings: Settings,
+        start: Start,
         judged: Judged,
         deadline: Instant,
     ) -> Result<Trigger, Error> {
@@ -81,17 +82,16 @@ impl Catalog<'_> {
             return Err(no_stream());
         }
         (judged.check(name.table.as_str(), table.id)).map_err(translate)?;
+        if name.find(table, self.admin.now_millis()).is_err() {
+            let confirmed = Box::pin(self.admin.confirm_features(table, deadline));
+            confirmed.await.map_err(translate)?;
+        }
         let stream = name
             .find(table, self.admin.now_millis())
             .map_err(|_| no_stream())?
             .id;
         self.check_addresses(&settings, None)?;
-        let positions = start::positions(
-            self.admin,
-            table.clone(),
-            (stream, settings.start),
-            deadline,
-        );
+        let positions = start::positions(self.admin, table.clone(), (stream, start), deadline);
         let positions = Box::pin(positions).await;
         let positions = positions.map_err(|it| Error::new(Exception::Service, it))?;
         let uuid = ::triggers::uuid(rand::random());

@@ -8,7 +8,7 @@ use super::*;
 
 const HOUR: u64 = 3_600_000;
 
-fn repository(store: &Arc<Refusing>) -> backup::Repository {
+pub(super) fn repository(store: &Arc<Refusing>) -> backup::Repository {
     backup::Repository::new(
         store.clone(),
         environment::Offload::Inline,

@@ -1,0 +1,224 @@
+//! What a cluster has besides items: its tables with their latest settings, and its triggers.
+//!
+//! Backups alone can't say that. A deleted table's last backup stays, a table may have none, and
+//! triggers are only in ZooKeeper. So each cluster keeps one file up to date, its *catalogue*.
+//!
+//! A table that ZooKeeper lacks was either deleted or lost. To tell which, each catalogue gets a
+//! random id, which ZooKeeper notes before the file is written. A ZooKeeper that still has this id
+//! once had all that the file lists, so what it lacks was deleted. Otherwise it has lost data, and
+//! the entries stay, marked as *lost*.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use model::{ClusterId, TableId, TableName};
+use serde::{Deserialize, Serialize};
+
+use crate::{Definition, Error, Repository, checksum};
+
+/// The file's checksum is within so many bytes from its start.
+const TAG_BYTES: u64 = 128;
+
+/// The file `catalogue.json`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Catalogue {
+    /// Random for each write.
+    pub id: String,
+    /// Rises with each write. It starts from the time, so that it also exceeds the numbers of writes
+    /// that ZooKeeper has lost.
+    pub number: u64,
+    /// When it was written.
+    pub written_millis: u64,
+    /// When the first catalogue in this folder was written.
+    pub first_millis: u64,
+    /// The ids that the cluster has left to copies of itself, oldest first.
+    pub former_ids: Vec<ClusterId>,
+    /// The number of the cluster's data nodes.
+    pub nodes: usize,
+    /// What it lists.
+    pub contents: Contents,
+}
+
+/// The tables and triggers of a cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Contents {
+    /// Their features have the [stamps](crate::stamps) of their backups.
+    pub tables: BTreeMap<TableId, Listed<Definition>>,
+    /// The deleted tables that still have a folder.
+    pub deleted: BTreeSet<TableId>,
+    /// The other tables with a folder: their records can't be read, or they may return.
+    pub uncertain: BTreeSet<TableId>,
+    /// By their UUIDs.
+    pub triggers: BTreeMap<String, Listed<Trigger>>,
+}
+
+/// A table or a trigger in a catalogue.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Listed<T> {
+    /// As it was last seen.
+    pub value: T,
+    /// ZooKeeper lacks it, although nobody is known to have deleted it.
+    pub is_lost: bool,
+}
+
+/// All that is needed to create a trigger again.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Trigger {
+    /// The table that it reads.
+    pub table: TableId,
+    /// The id of the stream.
+    pub stream: u64,
+    /// The name of its function. The function's URL may have a secret, and is not stored.
+    pub function: String,
+    /// Its settings, as ZooKeeper has them.
+    pub settings: serde_json::Value,
+}
+
+/// What a router sees of its cluster.
+#[derive(Debug, Clone, Default)]
+pub struct View {
+    /// The tables in ZooKeeper, except those that are being deleted. `None`: the router has not read
+    /// the record, or can't.
+    pub tables: BTreeMap<TableId, Option<Definition>>,
+    /// The same for triggers.
+    pub triggers: BTreeMap<String, Option<Trigger>>,
+    /// The tables with a folder in the store. They must be listed before ZooKeeper is read.
+    pub folders: BTreeSet<TableId>,
+    /// Tables that ZooKeeper lacks, and that the data nodes may bring back.
+    pub returning: BTreeSet<TableId>,
+    /// ZooKeeper lacks the id of the last catalogue.
+    pub has_lost_data: bool,
+}
+
+impl Contents {
+    /// The contents of the next catalogue.
+    #[must_use]
+    pub fn updated(&self, view: &View) -> Self {
+        let has_lost_data = view.has_lost_data && !mutant!(LostTakenForDeleted);
+        let mut next = Self {
+            tables: present(&view.tables, &self.tables),
+            deleted: BTreeSet::new(),
+            uncertain: BTreeSet::new(),
+            triggers: present(&view.triggers, &self.triggers),
+        };
+        for (id, table) in &self.tables {
+            let is_lost = table.is_lost || has_lost_data || view.returning.contains(id);
+            if is_lost && next.named(&table.value.name).is_none() {
+                next.tables.entry(*id).or_insert_with(|| lost(&table.value));
+            }
+        }
+        for (uuid, trigger) in &self.triggers {
+            if (trigger.is_lost || has_lost_data)
+                && let Some(trigger) = next.still_lacks(&trigger.value, self)
+            {
+                next.triggers.entry(uuid.clone()).or_insert(lost(&trigger));
+            }
+        }
+        for id in view
+            .folders
+            .iter()
+            .filter(|id| !next.tables.contains_key(id))
+        {
+            let may_return = view.returning.contains(id) && !self.deleted.contains(id);
+            if may_return || view.tables.contains_key(id) {
+                next.uncertain.insert(*id);
+            } else {
+                next.deleted.insert(*id);
+            }
+        }
+        next
+    }
+
+    /// Whether a trigger reads the enabled stream of a listed table. Others get no further records.
+    pub fn is_connected(&self, trigger: &Trigger) -> bool {
+        let table = self.tables.get(&trigger.table);
+        let stream = table.and_then(|it| it.value.features.stream());
+        stream.is_some_and(|it| it.id == trigger.stream)
+    }
+
+    /// A lost trigger of `last`, unless it was replaced or has no use. If its table was lost too and
+    /// has been restored, it moves to the new table.
+    fn still_lacks(&self, trigger: &Trigger, last: &Self) -> Option<Trigger> {
+        let mut trigger = trigger.clone();
+        if !self.tables.contains_key(&trigger.table) && last.is_connected(&trigger) {
+            let (id, table) = self.named(&last.tables.get(&trigger.table)?.value.name)?;
+            trigger.table = id;
+            trigger.stream = table.features.stream()?.id;
+        }
+        let mut others = self.triggers.values().map(|it| &it.value);
+        let is_replaced = others.any(|it| {
+            it.table == trigger.table
+                && it.function == trigger.function
+                && it.stream >= trigger.stream
+        });
+        let table = &self.tables.get(&trigger.table)?.value;
+        // A table that is listed again may get its latest features a moment later.
+        let has_stream = self.is_connected(&trigger) || table.features.version < trigger.stream;
+        (has_stream && !is_replaced).then_some(trigger)
+    }
+
+    fn named(&self, name: &TableName) -> Option<(TableId, &Definition)> {
+        let mut tables = self.tables.iter().map(|(id, it)| (*id, &it.value));
+        tables.find(|(_, table)| table.name == *name)
+    }
+}
+
+/// The entries for what ZooKeeper has. One whose record was not read stays as it was.
+fn present<K: Ord + Clone, T: Clone>(
+    seen: &BTreeMap<K, Option<T>>,
+    last: &BTreeMap<K, Listed<T>>,
+) -> BTreeMap<K, Listed<T>> {
+    let mut entries = BTreeMap::new();
+    for (key, value) in seen {
+        let entry = match value.clone() {
+            Some(value) => Some(Listed {
+                value,
+                is_lost: false,
+            }),
+            None => last.get(key).cloned(),
+        };
+        entries.extend(entry.map(|it| (key.clone(), it)));
+    }
+    entries
+}
+
+fn lost<T: Clone>(value: &T) -> Listed<T> {
+    Listed {
+        value: value.clone(),
+        is_lost: true,
+    }
+}
+
+fn path(cluster: ClusterId) -> String {
+    format!("{cluster}/catalogue.json")
+}
+
+impl Repository {
+    /// `None` if the cluster has written none.
+    pub async fn catalogue(&self, cluster: ClusterId) -> Result<Option<Catalogue>, Error> {
+        let Some(file) = self.get(&path(cluster)).await? else {
+            return Ok(None);
+        };
+        let read = self.compute(move || checksum::unseal(&file)).await?;
+        read.map(Some)
+            .map_err(|problem| Error::damaged(path(cluster), problem))
+    }
+
+    /// A few bytes that change whenever the catalogue does.
+    pub async fn catalogue_tag(&self, cluster: ClusterId) -> Result<Option<Bytes>, Error> {
+        self.get_start(&path(cluster), TAG_BYTES).await
+    }
+
+    /// Replaces the cluster's catalogue.
+    pub async fn write_catalogue(
+        &self,
+        cluster: ClusterId,
+        catalogue: Catalogue,
+    ) -> Result<(), Error> {
+        let file = self.compute(move || checksum::seal(&catalogue)).await?;
+        self.put(&path(cluster), file).await
+    }
+}

@@ -1,0 +1,245 @@
+//! `restore --everything [--from-cluster ID]`
+//!
+//! It follows a [plan](super::plan), and notes each error instead of stopping. What exists already
+//! is skipped, so the operator can mend a cause and run the command again.
+
+mod preview;
+
+use std::collections::BTreeMap;
+
+use dynamodb::backup::survey::Request;
+use dynamodb::table::inherit::{self, Extent};
+use model::TableName;
+use serde_json::{Value, json};
+
+use super::load::{self, Restore};
+use super::plan::{Action, Plan, Step};
+use super::survey::Survey;
+use super::{Args, choice, triggers};
+use crate::commands::Context;
+use crate::commands::backup::catalog::{self, Backup};
+use crate::commands::backup::{call, wait};
+use crate::commands::confirm::confirm;
+use crate::failure::Failure;
+use crate::output;
+
+pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
+    let own = context.client.backup_cluster().await?;
+    let cluster = args.from_cluster.as_deref().unwrap_or(&own);
+    let is_own = cluster == own;
+    if is_own && args.suffix.is_some() {
+        return Err(Failure::usage(
+            "--everything takes --suffix only with another cluster in --from-cluster",
+        ));
+    }
+    let survey = survey(cluster, &own, context).await?;
+    let plan = Plan::of(&survey);
+    if !is_own && !args.ignore_copies {
+        preview::refuse_newer_copy(&survey, &plan, cluster)?;
+    }
+    for line in preview::lines(&survey, &plan) {
+        output::remark(&line);
+    }
+    if !args.yes && !confirm("Start the restore?")? {
+        return Err(Failure::new("not confirmed: nothing was restored"));
+    }
+    let mut run = Run {
+        context,
+        suffix: args.suffix.as_deref().unwrap_or_default(),
+        remarks: Vec::new(),
+        missing: preview::unknowns(&survey, &plan, cluster, is_own),
+        triggers: Vec::new(),
+    };
+    let advice = "the restores that have begun go on, and the same command continues";
+    let ended = wait::interruptible(run.restore(&plan)).await;
+    run.report(is_own)?;
+    ended.map_err(|it| it.with_advice(advice))?;
+    if !run.missing.is_empty() {
+        return Err(Failure::new(
+            "the restore is incomplete: mend what is missing, and run the command again",
+        ));
+    }
+    if survey.cluster.catalogue_millis.is_some() {
+        output::remark("nothing is missing");
+    }
+    Ok(())
+}
+
+/// Fails if the store has nothing of this cluster.
+async fn survey(cluster: &str, own: &str, context: &Context) -> Result<Survey, Failure> {
+    if let Ok(cluster) = cluster.parse() {
+        let request = Request {
+            cluster,
+            after: None,
+            with_deleted: false,
+        };
+        let Some(survey) = Survey::read(context, request, None).await? else {
+            return Err(Failure::usage(
+                "--everything needs routers of 0.6.0 or later: upgrade them, or use --all",
+            ));
+        };
+        if !survey.tables.is_empty() || survey.hidden > 0 {
+            return Ok(survey);
+        }
+    }
+    let problem = if cluster == own {
+        "this cluster has no backups, so --everything needs --from-cluster"
+    } else {
+        "the backup store has nothing of that cluster"
+    };
+    let all = catalog::newest(context, &[], 1).await?;
+    Err(Failure::usage(choice::with_clusters(problem, &all, own)))
+}
+
+/// One run of the command, and what it has to report.
+struct Run<'a> {
+    context: &'a Context,
+    suffix: &'a str,
+    remarks: Vec<String>,
+    missing: Vec<Missing>,
+    triggers: Vec<triggers::Restored>,
+}
+
+/// Something that the lost cluster had, or may have had, and that this one lacks.
+struct Missing {
+    what: String,
+    why: String,
+}
+
+impl Run<'_> {
+    async fn restore(&mut self, plan: &Plan<'_>) -> Result<(), Failure> {
+        let context = self.context;
+        let mut steps = Vec::new();
+        let mut restores = Vec::new();
+        for step in &plan.steps {
+            match &step.action {
+                Action::Keep => self.keep(step).await,
+                Action::Missing(why) => self.lose(step, why.clone()),
+                Action::Restore { source, millis } => match self.begin(step, source, *millis).await
+                {
+                    Ok(restore) => {
+                        steps.push(step);
+                        restores.push(restore);
+                    }
+                    Err(failure) => self.lose(step, failure.message),
+                },
+            }
+        }
+        let mut served = BTreeMap::new();
+        let conclude = async |index: usize, table: Result<Value, Failure>| match table {
+            Ok(table) => {
+                self.settle(steps[index], &restores[index], &table).await;
+                self.add_triggers(steps[index], &table["TableName"]).await;
+                served.insert(index, table);
+            }
+            Err(failure) => self.lose(steps[index], failure.message),
+        };
+        load::await_each(context, &restores, conclude).await?;
+        load::warn_of_times(served.values());
+        for (index, table) in served {
+            output::print(&restores[index].line(&table, context.json()))?;
+        }
+        Ok(())
+    }
+
+    async fn begin<'b>(
+        &self,
+        step: &Step<'_>,
+        source: &'b Backup,
+        millis: u64,
+    ) -> Result<Restore<'b>, Failure> {
+        let target = format!("{}{}", step.name, self.suffix).parse::<TableName>();
+        let target = target.map_err(|error| Failure::usage(error.to_string()))?;
+        let mut restore = Restore::new(source, target.into(), source.continuous.then_some(millis));
+        restore.check_replacement(self.context).await?;
+        restore.begin(self.context, Some(Extent::All)).await?;
+        Ok(restore)
+    }
+
+    async fn keep(&mut self, step: &Step<'_>) {
+        self.add_triggers(step, &step.name.into()).await;
+    }
+
+    async fn settle(&mut self, step: &Step<'_>, restore: &Restore<'_>, table: &Value) {
+        let name = step.name;
+        if table["RestoreSummary"][inherit::MEMBER] != json!(Extent::All) {
+            self.remarks.push(format!(
+                "warning: table {name} has only the settings of --with-settings, and may have served without them"
+            ));
+        }
+        match restore.settle(self.context, table).await {
+            Ok(remarks) => self.remarks.extend(remarks),
+            Err(failure) => self.missing.push(Missing {
+                what: format!("settings of table {name}"),
+                why: failure.message,
+            }),
+        }
+    }
+
+    async fn add_triggers(&mut self, step: &Step<'_>, target: &Value) {
+        for settings in &step.table.triggers {
+            let restored = async {
+                let described = call(
+                    self.context,
+                    "DescribeTable",
+                    &json!({ "TableName": target }),
+                )
+                .await?;
+                triggers::restore(self.context, &described["Table"], settings).await
+            };
+            match restored.await {
+                Ok(trigger) => self.triggers.push(trigger),
+                Err(failure) => self.lose_trigger(step, settings, failure.message),
+            }
+        }
+    }
+
+    fn lose(&mut self, step: &Step<'_>, why: String) {
+        self.missing.push(Missing {
+            what: format!("table {}", step.name),
+            why,
+        });
+        for settings in &step.table.triggers {
+            self.lose_trigger(step, settings, "its table is missing".to_owned());
+        }
+    }
+
+    fn lose_trigger(&mut self, step: &Step<'_>, settings: &Value, why: String) {
+        let function = settings["function"].as_str().unwrap_or_default();
+        self.missing.push(Missing {
+            what: format!("trigger {function} of table {}", step.name),
+            why,
+        });
+    }
+
+    fn report(&self, is_own: bool) -> Result<(), Failure> {
+        let json = self.context.json();
+        for trigger in &self.triggers {
+            output::print(&trigger.line(json))?;
+        }
+        for remark in &self.remarks {
+            output::remark(remark);
+        }
+        let disabled = self.triggers.iter().filter(|it| it.awaits_enabling());
+        let uuids: Vec<_> = disabled.map(|it| it.uuid.as_str()).collect();
+        if !uuids.is_empty() {
+            if is_own {
+                output::remark(
+                    "note: the triggers begin at their streams' oldest records, so functions get some records again",
+                );
+            }
+            output::remark(
+                "Streams keep their records for 24 hours. Unless this is a drill, enable the triggers within that time:",
+            );
+            output::remark(&format!("minidynamo trigger enable {}", uuids.join(" ")));
+        }
+        for Missing { what, why } in &self.missing {
+            if json {
+                output::print(&json!({ "missing": what, "reason": why }).to_string())?;
+            } else {
+                output::remark(&format!("missing: {what}: {why}"));
+            }
+        }
+        Ok(())
+    }
+}

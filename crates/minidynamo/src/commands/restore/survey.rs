@@ -1,0 +1,50 @@
+//! Reads all pages of a [survey](dynamodb::backup::survey).
+
+use dynamodb::backup::survey::{Cluster, MEMBER, Page, Request, Table};
+use serde::Deserialize as _;
+use serde_json::json;
+
+use crate::commands::Context;
+use crate::commands::backup::call;
+use crate::commands::backup::catalog::Backup;
+use crate::failure::Failure;
+
+/// What the backup store has of one cluster.
+#[derive(Debug, Default)]
+pub(super) struct Survey {
+    pub(super) cluster: Cluster,
+    pub(super) tables: Vec<Table<Backup>>,
+    /// The number of tables and triggers that the access key may not see.
+    pub(super) hidden: usize,
+}
+
+impl Survey {
+    /// `None` if a router of an older release has answered.
+    pub(super) async fn read(
+        context: &Context,
+        mut request: Request,
+        backup_name: Option<&str>,
+    ) -> Result<Option<Self>, Failure> {
+        let mut survey = Self::default();
+        loop {
+            // The limit saves an older router some work.
+            let body = json!({ MEMBER: request.to_json(), "BackupName": backup_name, "Limit": 1 });
+            let response = call(context, "ListBackups", &body).await?;
+            let Some(page) = response.get(MEMBER) else {
+                return Ok(None);
+            };
+            let page = Page::<Backup>::deserialize(page).map_err(|error| {
+                Failure::new(format!("the router's list of backups can't be read: {error}; use the command of its version"))
+            })?;
+            if let Some(cluster) = page.cluster {
+                survey.cluster = cluster;
+            }
+            survey.tables.extend(page.tables);
+            survey.hidden += page.hidden;
+            if page.last.is_none() {
+                return Ok(Some(survey));
+            }
+            request.after = page.last;
+        }
+    }
+}

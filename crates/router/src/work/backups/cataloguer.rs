@@ -1,0 +1,330 @@
+//! Keeps the cluster's [catalogue](backup::catalogue) up to date, from its first backup on.
+//!
+//! No request waits for this. One router looks for changes each second, and into the store each
+//! minute. It may find a catalogue there whose id ZooKeeper lacks:
+//!
+//! | if | then | so the router |
+//! |---|---|---|
+//! | it has replaced one that ZooKeeper still knows | a copy of the cluster is running | [leaves the folder](fork) |
+//! | it was there when this task began | ZooKeeper has lost data, or this is the copy | gives backups the time to notice a copy, and then continues the catalogue |
+
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::Arc;
+
+use backup::Definition;
+use backup::catalogue::{Catalogue, Contents, View};
+use coordination::records::{decode_body, encode_body};
+use coordination::tree::Node;
+use coordination::{Coordination, CreateMode, MultiOp};
+use model::{ClusterId, CollectTree as _, Level, TableId, TableState};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+
+use super::{Error, fork, own_cluster, period_millis, repository};
+use crate::core::admin::Admin;
+use crate::core::background::shards::soon;
+use crate::core::background::share;
+use crate::core::directory::{read, unavailable};
+use crate::core::tables::settings;
+use crate::work::triggers::Triggers;
+
+/// ZooKeeper keeps this many ids. A write that has failed may still arrive, and must be recognised.
+const KEPT_IDS: usize = 64;
+
+/// A cluster's catalogue. A large one is read only if it has changed.
+pub(super) async fn stored(
+    admin: &Admin,
+    cluster: ClusterId,
+) -> Result<Option<Arc<Catalogue>>, Error> {
+    let repository = repository(admin)?;
+    let Some(tag) = repository.catalogue_tag(cluster).await? else {
+        return Ok(None);
+    };
+    let cache = &admin.shared.catalogues;
+    let cached = cache.lock().get(&cluster).cloned();
+    if let Some((_, catalogue)) = cached.filter(|(known, _)| *known == tag) {
+        return Ok(Some(catalogue));
+    }
+    let found = repository.catalogue(cluster).await?.map(Arc::new);
+    if let Some(catalogue) = &found {
+        cache.lock().insert(cluster, (tag, Arc::clone(catalogue)));
+    }
+    Ok(found)
+}
+
+/// The same, but `None` for a damaged one too.
+pub(super) async fn readable(
+    admin: &Admin,
+    cluster: ClusterId,
+) -> Result<Option<Arc<Catalogue>>, Error> {
+    match stored(admin, cluster).await {
+        Err(Error::Archive(error)) if error.is_damage() => Ok(None),
+        found => found,
+    }
+}
+
+/// Runs until it is dropped.
+pub(crate) async fn run(admin: &Admin, triggers: &Triggers, zookeeper: &dyn Coordination) {
+    if admin.options.backup_store.is_none() || admin.options.level < Level::FORMAT_6 {
+        return std::future::pending().await;
+    }
+    loop {
+        sleep(admin.options.timing.backups.busy_round_every).await;
+        let mut writer = Writer {
+            admin,
+            triggers,
+            zookeeper,
+            last: None,
+            adopts_at: None,
+        };
+        writer.run().await;
+    }
+}
+
+struct Writer<'a> {
+    admin: &'a Admin,
+    triggers: &'a Triggers,
+    zookeeper: &'a dyn Coordination,
+    /// The newest catalogue that this task has seen in both the store and ZooKeeper.
+    last: Option<Arc<Catalogue>>,
+    /// When it may continue a catalogue whose id ZooKeeper lacks.
+    adopts_at: Option<Instant>,
+}
+
+impl Writer<'_> {
+    /// Returns when the catalogue is not this router's work.
+    async fn run(&mut self) {
+        let admin = self.admin;
+        let timing = &admin.options.timing.backups;
+        let reporter = admin
+            .reports
+            .on("The catalogue in the backup store".to_owned());
+        let lost_triggers = admin.reports.on("The return of the triggers".to_owned());
+        let left_id = admin
+            .reports
+            .on("The clean-up of the cluster's older backups".to_owned());
+        let mut handled = None;
+        let mut next_look = Instant::now();
+        // Without a mark, the cluster has never used its store.
+        while share::owns(admin, &share::of_catalogue())
+            && admin.shared.mark.path().is_some()
+            && let Ok(cluster) = own_cluster(admin)
+        {
+            let versions = Some((cluster, self.versions()));
+            if versions != handled || Instant::now() >= next_look {
+                if let Err(error) = self.update(cluster).await {
+                    reporter.trouble(Some(error.to_string()));
+                    sleep(timing.check_every).await;
+                    continue;
+                }
+                reporter.trouble(None);
+                handled = versions;
+                next_look = self
+                    .adopts_at
+                    .unwrap_or(Instant::now() + timing.round_every);
+                lost_triggers.trouble(self.lost_triggers());
+                left_id.trouble(self.left_id());
+            }
+            sleep(timing.busy_round_every).await;
+        }
+    }
+
+    /// A hash that changes whenever the catalogue may have to.
+    fn versions(&self) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        self.triggers.versions().hash(&mut hasher);
+        let snapshot = Arc::clone(&self.admin.directory.snapshot());
+        for table in snapshot.tables().map(|it| &it.value) {
+            (
+                table.id,
+                table.state == TableState::Deleting,
+                table.shards.len(),
+            )
+                .hash(&mut hasher);
+            (table.settings_version, table.features.version).hash(&mut hasher);
+        }
+        hasher.finish()
+    }
+
+    async fn update(&mut self, cluster: ClusterId) -> Result<(), Error> {
+        let admin = self.admin;
+        if self.last.is_none() && !settings::all_know(admin, Level::FORMAT_6).await? {
+            return Ok(());
+        }
+        // Until then, each deleted table would seem to be one that may return.
+        admin.directory.await_census(soon()).await?;
+        // The store is read first, so that ZooKeeper knows all that this cluster has put there.
+        let stored = readable(admin, cluster).await?;
+        let folders = repository(admin)?.tables_of(cluster).await?;
+        read::sync(self.zookeeper).await.map_err(unavailable)?;
+        let own = OwnIds::read(self.zookeeper).await?;
+
+        self.last.take_if(|it| !own.has(it));
+        let mut base = self.last.clone();
+        if let Some(stored) = &stored
+            && base.as_ref().is_none_or(|it| it.number <= stored.number)
+        {
+            if !own.has(stored) {
+                if base.is_some() {
+                    return fork::leave(admin, cluster).await;
+                }
+                if !self.may_adopt(cluster).await? {
+                    return Ok(());
+                }
+            }
+            base = Some(Arc::clone(stored));
+        }
+
+        let nothing = Contents::default();
+        let known = base.as_ref().map_or(&nothing, |it| &it.contents);
+        let mut view = self.view(folders, known).await?;
+        view.has_lost_data = base.as_ref().is_some_and(|it| !own.has(it));
+        let contents = known.updated(&view);
+        let is_current = !view.has_lost_data
+            && stored
+                .as_ref()
+                .is_some_and(|it| own.has(it) && it.contents == contents);
+        if !is_current {
+            let now = admin.now_millis();
+            let mut former_ids = fork::ids(admin);
+            former_ids.retain(|it| *it != cluster);
+            let catalogue = Catalogue {
+                id: format!("{:016x}", rand::random::<u64>()),
+                number: base
+                    .as_ref()
+                    .map_or(now, |it| now.max(it.number.saturating_add(1))),
+                written_millis: now,
+                first_millis: stored.map_or(now, |it| it.first_millis),
+                former_ids,
+                nodes: admin.directory.snapshot().members.len(),
+                contents,
+            };
+            own.add(self.zookeeper, &catalogue, base.as_deref()).await?;
+            repository(admin)?
+                .write_catalogue(cluster, catalogue.clone())
+                .await?;
+            base = Some(Arc::new(catalogue));
+        }
+        self.last = base;
+        self.adopts_at = None;
+        Ok(())
+    }
+
+    /// A clone must not take the catalogue from its original. Its histories need a round to notice
+    /// that they are not its own.
+    async fn may_adopt(&mut self, cluster: ClusterId) -> Result<bool, Error> {
+        let wait = self.admin.options.timing.backups.round_every;
+        if Instant::now() < *self.adopts_at.get_or_insert(Instant::now() + wait) {
+            return Ok(false);
+        }
+        let snapshot = Arc::clone(&self.admin.directory.snapshot());
+        let tables: Vec<_> = snapshot.tables().cloned().collect();
+        for entry in tables {
+            fork::check_backups(self.admin, &entry.value).await?;
+        }
+        Ok(own_cluster(self.admin)? == cluster)
+    }
+
+    /// ZooKeeper itself says what exists, because the router's copies may be behind, and lack damaged
+    /// records.
+    async fn view(&self, folders: Vec<TableId>, known: &Contents) -> Result<View, Error> {
+        let tables = self.children(Node::Tables).await?;
+        let triggers = self.children(Node::Triggers).await?;
+        let directory = &self.admin.directory;
+        let snapshot = Arc::clone(&directory.snapshot());
+        let mut view = View::default();
+        for id in tables.iter().filter_map(|it| it.parse().ok()) {
+            let table = snapshot.by_id(id).map(|it| &it.value);
+            if table.is_none_or(|it| it.state != TableState::Deleting && !it.is_hidden()) {
+                let loaded = table.filter(|it| it.features.backups.loading.is_none());
+                view.tables.insert(id, loaded.map(Definition::of));
+            }
+        }
+        for uuid in triggers {
+            let trigger = self.triggers.for_catalogue(&uuid);
+            view.triggers.insert(uuid, trigger);
+        }
+        directory.await_checks(soon()).await?;
+        view.returning = (folders.iter().chain(known.tables.keys()).copied())
+            .filter(|id| snapshot.by_id(*id).is_none() && directory.may_return(*id))
+            .collect_tree();
+        view.folders = folders.into_iter().collect_tree();
+        Ok(view)
+    }
+
+    async fn children(&self, parent: Node) -> Result<Vec<String>, Error> {
+        let names = self.zookeeper.children(&parent.path()).await;
+        Ok(names.map_err(unavailable)?.unwrap_or_default())
+    }
+
+    /// For `status`: says that triggers are lost.
+    fn lost_triggers(&self) -> Option<String> {
+        let triggers = self.last.as_ref()?.contents.triggers.values();
+        let lost = triggers.filter(|it| it.is_lost).count();
+        (lost > 0).then(|| {
+            format!("ZooKeeper has lost {lost} of them: run `minidynamo restore --everything`")
+        })
+    }
+
+    /// For `status`: names the id that the cluster has left in the last day.
+    fn left_id(&self) -> Option<String> {
+        let last = self.last.as_ref()?;
+        let age = self.admin.now_millis().saturating_sub(last.first_millis);
+        let left = last
+            .former_ids
+            .last()
+            .filter(|_| age < period_millis(self.admin, 1));
+        left.copied().map(fork::reason)
+    }
+}
+
+/// The record `/catalogue`.
+#[derive(Default, Serialize, Deserialize)]
+struct OwnIds {
+    /// Of the last catalogues that this cluster has begun to write, oldest first.
+    ids: Vec<String>,
+    /// Of the znode, if it exists.
+    #[serde(skip)]
+    version: Option<i32>,
+}
+
+impl OwnIds {
+    /// A damaged record counts as lost data.
+    async fn read(zookeeper: &dyn Coordination) -> Result<Self, Error> {
+        let znode = zookeeper.get(&Node::Catalogue.path()).await;
+        let Some(znode) = znode.map_err(unavailable)? else {
+            return Ok(Self::default());
+        };
+        Ok(Self {
+            version: Some(znode.stat.version),
+            ..decode_body(&Node::Catalogue, &znode.data).unwrap_or_default()
+        })
+    }
+
+    fn has(&self, catalogue: &Catalogue) -> bool {
+        self.ids.contains(&catalogue.id)
+    }
+
+    /// Fails if another router has come first. The id of `base` stays, because the write may fail.
+    async fn add(
+        mut self,
+        zookeeper: &dyn Coordination,
+        new: &Catalogue,
+        base: Option<&Catalogue>,
+    ) -> Result<(), Error> {
+        let is_needless = |id: &String| base.is_none_or(|it| it.id != *id);
+        if self.ids.len() >= KEPT_IDS
+            && let Some(oldest) = self.ids.iter().position(is_needless)
+        {
+            self.ids.remove(oldest);
+        }
+        self.ids.push(new.id.clone());
+        let path = Node::Catalogue.path();
+        let write = match self.version {
+            Some(version) => MultiOp::set(path, encode_body(&self), version),
+            None => MultiOp::create(path, encode_body(&self), CreateMode::Persistent),
+        };
+        zookeeper.multi(vec![write]).await.map_err(unavailable)?;
+        Ok(())
+    }
+}

@@ -1,0 +1,272 @@
+//! Makes a [survey](::dynamodb::backup::survey) of one cluster's folder.
+//!
+//! Pages go through the tables by their ids, so each folder is listed once. A table that the
+//! catalogue calls deleted costs no request.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use ::dynamodb::backup::survey::{Cluster, Fork, Page, Request, Standing, Table};
+use backup::catalogue::Catalogue;
+use backup::{Definition, Info, Repository, stamps};
+use futures::future::try_join_all;
+use model::{ArchiveId, CollectTree as _, TableId, TableState};
+use tokio::time::Instant;
+
+use super::catalog::{self, Backup, State};
+use super::{Error, cataloguer, own_cluster, record, repository};
+use crate::core::admin::Admin;
+
+/// How many folders are read at a time.
+const AT_ONCE: usize = 16;
+/// A page ends once it has this many backups and triggers.
+const PAGE_ENTRIES: usize = 100;
+
+struct Survey<'a> {
+    admin: &'a Admin,
+    repository: Repository,
+    request: Request,
+    backup_name: Option<&'a str>,
+    catalogue: Option<Arc<Catalogue>>,
+}
+
+/// The next page. It ends soon after `until`, also if it is not full. The caller checks the rights.
+pub(crate) async fn page(
+    admin: &Admin,
+    request: Request,
+    backup_name: Option<&str>,
+    until: Instant,
+) -> Result<Page<Backup>, Error> {
+    let (catalogue, damage) = match cataloguer::stored(admin, request.cluster).await {
+        Err(Error::Archive(error)) if error.is_damage() => (None, Some(error.to_string())),
+        found => (found?, None),
+    };
+    let survey = Survey {
+        admin,
+        repository: repository(admin)?,
+        request,
+        backup_name,
+        catalogue,
+    };
+    let mut page = Page {
+        cluster: None,
+        tables: Vec::new(),
+        hidden: 0,
+        last: None,
+    };
+    if request.after.is_none() {
+        page.cluster = Some(survey.cluster(damage).await?);
+    }
+    let mut entries = 0;
+    for some in survey.remaining_tables().await?.chunks(AT_ONCE) {
+        let tables = try_join_all(some.iter().map(|id| survey.table(*id))).await?;
+        for table in tables.into_iter().flatten() {
+            entries += table.backups.len() + table.triggers.len();
+            page.tables.push(table);
+        }
+        if entries >= PAGE_ENTRIES || Instant::now() >= until {
+            page.last = some.last().copied();
+            break;
+        }
+    }
+    Ok(page)
+}
+
+impl Survey<'_> {
+    async fn cluster(&self, damage: Option<String>) -> Result<Cluster, Error> {
+        let mut cluster = Cluster {
+            damage,
+            ..Cluster::default()
+        };
+        if let Some(catalogue) = &self.catalogue {
+            cluster.catalogue_millis = Some(catalogue.written_millis);
+            cluster.former_ids.clone_from(&catalogue.former_ids);
+            let contents = &catalogue.contents;
+            let triggers = contents.triggers.values();
+            cluster.ended_triggers = triggers
+                .filter(|it| !contents.is_connected(&it.value))
+                .count();
+        }
+        for id in self.repository.clusters().await? {
+            if let Some(other) = cataloguer::readable(self.admin, id).await?
+                && other.former_ids.contains(&self.request.cluster)
+            {
+                cluster.forks.push(Fork {
+                    id,
+                    catalogue_millis: other.written_millis,
+                });
+            }
+        }
+        Ok(cluster)
+    }
+
+    async fn remaining_tables(&self) -> Result<Vec<TableId>, Error> {
+        let folders = self.repository.tables_of(self.request.cluster).await?;
+        let listed = self
+            .catalogue
+            .iter()
+            .flat_map(|it| it.contents.tables.keys());
+        let all: BTreeSet<_> = listed.copied().chain(folders).collect_tree();
+        Ok(all
+            .into_iter()
+            .filter(|id| Some(*id) > self.request.after)
+            .collect())
+    }
+
+    /// `None` for a folder that has only leftovers.
+    async fn table(&self, id: TableId) -> Result<Option<Table<Backup>>, Error> {
+        let mut table = Table {
+            id,
+            name: None,
+            standing: Standing::Unlisted,
+            backups: Vec::new(),
+            slot_millis: None,
+            triggers: Vec::new(),
+        };
+        let listed = self.add_catalogued(&mut table);
+        let existing = self.admin.directory.snapshot().by_id(id).cloned();
+        if self.request.cluster == own_cluster(self.admin)?
+            && let Some(existing) = existing
+        {
+            table.name = Some(existing.value.name.to_string());
+            table.standing = match existing.value.state {
+                TableState::Deleting => Standing::Deleted,
+                TableState::Creating | TableState::Available => Standing::Exists,
+            };
+            return Ok(Some(table));
+        }
+        if table.standing == Standing::Deleted && !self.request.with_deleted {
+            return Ok(Some(table));
+        }
+        let folder = (self.request.cluster, id);
+        let archives = self.repository.archives_from(folder, 0, usize::MAX).await?;
+        if table.standing == Standing::Unlisted
+            && archives
+                .last()
+                .is_some_and(|it| self.precedes_catalogue(*it))
+        {
+            table.standing = Standing::Deleted;
+            if !self.request.with_deleted {
+                return Ok(Some(table));
+            }
+        }
+        table.backups = self.backups(id, archives, listed).await?;
+        let newest_name = table
+            .backups
+            .last()
+            .map(|it| it.info.table.name.to_string());
+        table.name = table.name.or(newest_name);
+        let scheduled = table.backups.iter().filter_map(|it| it.info.scheduled);
+        table.slot_millis = scheduled.map(|it| it.slot_millis).next_back();
+        Ok(Some(table).filter(|it| it.name.is_some()))
+    }
+
+    /// Fills in what the catalogue says. Returns the table's definition, if it has that.
+    fn add_catalogued(&self, table: &mut Table<Backup>) -> Option<&Definition> {
+        let contents = &self.catalogue.as_ref()?.contents;
+        if contents.deleted.contains(&table.id) {
+            table.standing = Standing::Deleted;
+        }
+        let listed = contents.tables.get(&table.id)?;
+        table.name = Some(listed.value.name.to_string());
+        table.standing = if listed.is_lost {
+            Standing::Lost
+        } else {
+            Standing::Listed
+        };
+        for trigger in contents.triggers.values().map(|it| &it.value) {
+            if trigger.table == table.id && contents.is_connected(trigger) {
+                table.triggers.push(trigger.settings.clone());
+            }
+        }
+        Some(&listed.value)
+    }
+
+    /// Whether the catalogue would list the table of this archive, if it had still existed.
+    fn precedes_catalogue(&self, archive: ArchiveId) -> bool {
+        let begun = archive.number.saturating_add(backup::IDLE_MILLIS);
+        self.catalogue.as_ref().is_some_and(|it| {
+            begun < it.written_millis && !it.contents.uncertain.contains(&archive.table)
+        })
+    }
+
+    /// See [`Table::backups`].
+    async fn backups(
+        &self,
+        table: TableId,
+        archives: Vec<ArchiveId>,
+        listed: Option<&Definition>,
+    ) -> Result<Vec<Backup>, Error> {
+        let (histories, mut older): (Vec<_>, Vec<_>) = archives
+            .into_iter()
+            .partition(|it| record::is_continuous(it.number));
+        let mut found = Vec::new();
+        for id in histories {
+            found.extend(
+                catalog::read(self.admin, &self.repository.folder(id), &|_, _| true).await?,
+            );
+        }
+        let mut is_newest = true;
+        let mut has_failure = false;
+        while let Some(id) = older.pop() {
+            let is_wanted = |id, info: &Info| {
+                !is_of_copy(listed, id, info) && (is_newest || self.has_name(info.name.as_deref()))
+            };
+            let backup =
+                match catalog::read(self.admin, &self.repository.folder(id), &is_wanted).await {
+                    Ok(Some(backup)) => backup,
+                    Ok(None) => continue,
+                    Err(Error::Archive(error)) if error.is_damage() => continue,
+                    Err(error) => return Err(error),
+                };
+            let has_name = self.has_name(backup.info.name.as_deref());
+            if has_name && matches!(backup.state, State::Available { .. }) {
+                found.push(backup);
+                break;
+            }
+            // One failed backup is enough to say why the table has no newer one.
+            if !has_failure {
+                found.push(backup);
+                has_failure = has_name;
+            }
+            if is_newest {
+                self.drop_other_names(table, &mut older).await?;
+                is_newest = false;
+            }
+        }
+        found.sort_by_key(|it| it.id);
+        Ok(found)
+    }
+
+    fn has_name(&self, name: Option<&str>) -> bool {
+        self.backup_name.is_none() || self.backup_name == name
+    }
+
+    async fn drop_other_names(
+        &self,
+        table: TableId,
+        ids: &mut Vec<ArchiveId>,
+    ) -> Result<(), Error> {
+        if self.backup_name.is_some() && ids.len() > backup::FEW_BACKUPS {
+            let index = self
+                .repository
+                .indexed((self.request.cluster, table))
+                .await?;
+            ids.retain(|id| {
+                index
+                    .get(&id.number)
+                    .is_none_or(|it| self.has_name(it.name.as_deref()))
+            });
+        }
+        Ok(())
+    }
+}
+
+/// Whether the catalogue shows that a copy of the cluster has made a backup. It can't know of the
+/// backups that began after it was written.
+fn is_of_copy(listed: Option<&Definition>, id: ArchiveId, info: &Info) -> bool {
+    listed.is_some_and(|table| {
+        !stamps::may_follow(&table.features, id.number, &info.table.features)
+            && stamps::is_foreign(&table.features, id.number, &info.table.features)
+    })
+}

@@ -1,0 +1,208 @@
+//! The catalogue in the backup store, and the files of a clone beside it.
+
+use std::sync::atomic::Ordering;
+
+use backup::catalogue::Catalogue;
+use model::{ArchiveId, ClusterId, TableId};
+
+use super::large::repository;
+use super::*;
+
+/// A cluster whose table has one backup.
+struct Site {
+    things: Things,
+    store: Arc<Refusing>,
+    backup: ArchiveId,
+}
+
+impl Site {
+    async fn start(time: fn(&mut BackupTiming)) -> Self {
+        let store = Refusing::new();
+        let things = Things::timed(&store, |_| {}, time).await;
+        things.until_available(&things.begin_backup().await).await;
+        let backup = repository(&store).archives(|_, _| true).await.unwrap()[0];
+        let site = Self {
+            things,
+            store,
+            backup,
+        };
+        site.until(|it| {
+            it.contents
+                .tables
+                .values()
+                .any(|it| it.value.features.version > backup.number)
+        })
+        .await;
+        site
+    }
+
+    async fn until(&self, holds: impl Fn(&Catalogue) -> bool) -> Catalogue {
+        let mut found = None;
+        eventually("the catalogue is as expected", async || {
+            found = repository(&self.store)
+                .catalogue(self.backup.cluster)
+                .await
+                .unwrap();
+            found.as_ref().is_some_and(&holds)
+        })
+        .await;
+        found.unwrap()
+    }
+
+    async fn survey(&self, mut request: Value) -> Vec<Value> {
+        request["ClusterId"] = json!(self.backup.cluster);
+        let mut tables = Vec::new();
+        loop {
+            let list = json!({"TableName": null, "Survey": request});
+            let page = &self.things.call("ListBackups", list).await["Survey"];
+            tables.extend_from_slice(page["Tables"].as_array().unwrap());
+            if page["Last"].is_null() {
+                return tables;
+            }
+            request["After"] = page["Last"].clone();
+        }
+    }
+
+    async fn copy_backup(&self, to: ArchiveId) {
+        let from = self.backup.to_string();
+        for file in self.store.list(&from, "").await.unwrap() {
+            let content = self
+                .store
+                .get(&file.path, 0..file.bytes)
+                .await
+                .unwrap()
+                .unwrap();
+            self.store
+                .put(&file.path.replace(&from, &to.to_string()), content)
+                .await
+                .unwrap();
+        }
+    }
+
+    /// Waits until the cluster has a catalogue under a new id.
+    async fn until_forked(&self) -> ClusterId {
+        let list = json!({"TableName": null, "Survey": {"ClusterId": self.backup.cluster}});
+        let mut id = Value::Null;
+        eventually("the cluster has a new id", async || {
+            id = self.things.call("ListBackups", list.clone()).await["Survey"]["Cluster"]["Forks"]
+                [0]["Id"]
+                .clone();
+            id.is_string()
+        })
+        .await;
+        serde_json::from_value(id).unwrap()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deletion_does_not_wait_for_the_catalogue_and_is_told_from_a_loss() {
+    for loses_data in [false, true] {
+        let site = Site::start(|_| {}).await;
+        site.store.refuse(Some("catalogue"));
+        site.things.call("DeleteTable", json!({})).await;
+        if loses_data {
+            let session = site.things.cluster.store.session();
+            let path = Node::Catalogue.path();
+            session.delete(&path, ANY_VERSION).await.unwrap();
+            // An attempt from before the loss has ended by then.
+            eventually("the router tries again", async || {
+                session.get(&path).await.unwrap().is_some()
+            })
+            .await;
+        }
+        site.store.refuse(None);
+        site.until(|it| it.contents.tables.values().all(|it| it.is_lost))
+            .await;
+        let expected = if loses_data { "LOST" } else { "DELETED" };
+        eventually(expected, async || {
+            site.survey(json!({})).await[0]["Standing"] == expected
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_survey_reads_a_deleted_table_at_most_once() {
+    let site = Site::start(|it| it.round_every = Duration::from_hours(1)).await;
+    for table in (0..250).map(TableId) {
+        site.copy_backup(ArchiveId {
+            table,
+            ..site.backup
+        })
+        .await;
+    }
+    site.things.call("DeleteTable", json!({})).await;
+    site.until(|it| it.contents.deleted.len() == 251).await;
+    for (with_deleted, most_reads) in [(false, 0), (true, 251)] {
+        site.store.read_archives.store(0, Ordering::SeqCst);
+        assert_eq!(
+            site.survey(json!({"WithDeleted": with_deleted}))
+                .await
+                .len(),
+            251
+        );
+        assert!(site.store.read_archives.load(Ordering::SeqCst) <= most_reads);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_clones_backup_is_not_offered_and_makes_the_cluster_take_a_new_id() {
+    let site = Site::start(|_| {}).await;
+    let foreign = ArchiveId {
+        number: site.backup.number + 2,
+        ..site.backup
+    };
+    site.copy_backup(foreign).await;
+    let folder = repository(&site.store).folder(foreign);
+    let mut info = folder.required_info().await.unwrap();
+    info.table.features.sections.clear();
+    backup::stamps::add(&mut info.table.features, foreign.number, 7);
+    folder.write_info(&info).await.unwrap();
+
+    let own = site.things.begin_backup().await;
+    site.things.until_available(&own).await;
+    let cluster = site.until_forked().await;
+    let offered = &site.survey(json!({})).await[0]["Backups"];
+    assert_eq!(offered.as_array().unwrap().len(), 1, "{offered}");
+    assert_eq!(offered[0]["ArchivePath"], site.backup.to_string());
+
+    // Now two clusters have a backup with this ARN.
+    site.copy_backup(ArchiveId {
+        cluster,
+        ..site.backup
+    })
+    .await;
+    for asked in [None, Some(site.backup.cluster)] {
+        let request = json!({"BackupArn": offered[0]["BackupArn"], "ClusterId": asked});
+        let described = site.things.call("DescribeBackup", request).await;
+        assert_eq!(
+            described["BackupDescription"]["BackupDetails"]["ClusterId"],
+            json!(asked.unwrap_or(cluster))
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_late_catalogue_is_replaced_and_a_clones_is_left_alone() {
+    let site = Site::start(|_| {}).await;
+    let repository = repository(&site.store);
+    let mut other = site.until(|_| true).await;
+    other.id = "unknown".to_owned();
+    other.contents.tables.clear();
+    other.number -= 1;
+    repository
+        .write_catalogue(site.backup.cluster, other.clone())
+        .await
+        .unwrap();
+    other.number = site.until(|it| it.contents.tables.len() == 1).await.number + 1;
+    repository
+        .write_catalogue(site.backup.cluster, other.clone())
+        .await
+        .unwrap();
+    let own = repository
+        .catalogue(site.until_forked().await)
+        .await
+        .unwrap();
+    assert_eq!(own.unwrap().contents.tables.len(), 1);
+    assert_eq!(site.until(|_| true).await, other);
+}

@@ -1,0 +1,80 @@
+//! Restores that bring the source's settings along.
+
+use super::*;
+
+impl Things {
+    /// Gives the table all settings that must wait, and returns the request for its restore.
+    async fn back_up_with_settings(&self) -> Value {
+        let stream = json!({"StreamEnabled": true, "StreamViewType": "KEYS_ONLY"});
+        self.call("UpdateTable", json!({"StreamSpecification": stream}))
+            .await;
+        self.call("UpdateTable", json!({"DeletionProtectionEnabled": true}))
+            .await;
+        let expiry = json!({"Enabled": true, "AttributeName": "ends"});
+        self.call(
+            "UpdateTimeToLive",
+            json!({"TimeToLiveSpecification": expiry}),
+        )
+        .await;
+        self.set_recovery(true).await;
+        let backup = self.begin_backup().await;
+        self.until_available(&backup).await;
+        merged(
+            backup,
+            &json!({"TargetTableName": "again", "RestoreSettings": "BASIC"}),
+        )
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_first_features_with_which_a_shard_serves_have_the_settings() {
+    let (things, _store) = Things::with_store(|_| {}).await;
+    let request = things.back_up_with_settings().await;
+    let sent = Arc::new(locks::Mutex::new(Vec::new()));
+    let seen = Arc::clone(&sent);
+    things.cluster.relay.rule(move |_, operation| {
+        if let Operation::Command(command) = operation
+            && let model::Command::Upkeep(upkeep) = &**command
+        {
+            match &**upkeep {
+                model::Upkeep::Configure(schema) => seen.lock().push(schema.features.clone()),
+                model::Upkeep::ConfigureWithBackups(schema, backups) => {
+                    seen.lock()
+                        .push(schema.features.clone().with_backups(backups.clone()));
+                }
+                _ => {}
+            }
+        }
+        Fate::Pass
+    });
+    assert_eq!(things.restored(request, "again").await, ["g=1 l=1 p=a s=a"]);
+    let mut phases = BTreeSet::new();
+    // Index tables have no local index.
+    for features in sent.lock().iter().filter(|it| !it.local.is_empty()) {
+        let serves = features.backups.loading.is_none();
+        let has = [
+            features.stream().is_some(),
+            features.expiry.is_some(),
+            features.backups.continuous().is_some(),
+        ];
+        assert_eq!(has, [serves; 3]);
+        phases.insert(serves);
+    }
+    assert_eq!(phases.len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_store_that_takes_no_write_costs_only_the_history() {
+    let (things, store) = Things::with_store(|_| {}).await;
+    let request = things.back_up_with_settings().await;
+    store.refuse(Some("archive.json"));
+    things.restored(request, "again").await;
+    let table = &things
+        .call("DescribeTable", json!({"TableName": "again"}))
+        .await["Table"];
+    assert_eq!(
+        table["RestoreSummary"]["OmittedSettings"],
+        json!(["Recovery"])
+    );
+    assert_eq!(table["DeletionProtectionEnabled"], true);
+}
