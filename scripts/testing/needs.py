@@ -12,7 +12,8 @@ AS_USER = "console|controls|dynamodb|pods|policies|programs|readme|runners|secur
 # The tests that need each group of scripts/prerequisites.
 GROUPS = {
     "zookeeper": [
-        "minidynamo/e2e (?!(backup_commands|dev|drill|import|large_values|listener|programs|runners|security|terminal)::)",
+        "minidynamo/e2e "
+        "(?!(backup_commands|dev|drill|import|large_values|listener|programs|runners|security|terminal)::)",
         "zookeeper/zookeeper ",
         "coordination/coordination conformance::(?!embedded_)",
         "coordination/coordination damage::",

@@ -73,6 +73,10 @@ pub struct Trigger {
     pub stream: u64,
     /// The name of its function. The function's URL may have a secret, and is not stored.
     pub function: String,
+    /// Whether it is enabled.
+    pub is_enabled: bool,
+    /// It replaces a lost trigger that was enabled, and nobody has enabled it yet.
+    pub awaits_enabling: bool,
     /// Its settings, as ZooKeeper has them.
     pub settings: serde_json::Value,
 }
@@ -89,6 +93,8 @@ pub struct View {
     pub folders: BTreeSet<TableId>,
     /// Tables that ZooKeeper lacks, and that the data nodes may bring back.
     pub returning: BTreeSet<TableId>,
+    /// The tables that a restore has filled.
+    pub restored: BTreeSet<TableId>,
     /// ZooKeeper lacks the id of the last catalogue.
     pub has_lost_data: bool,
 }
@@ -106,9 +112,24 @@ impl Contents {
         };
         for (id, table) in &self.tables {
             let is_lost = table.is_lost || has_lost_data || view.returning.contains(id);
-            if is_lost && next.named(&table.value.name).is_none() {
+            // An empty table with its name must not hide its backups.
+            let is_replaced =
+                |(other, _)| view.restored.contains(&other) || !view.folders.contains(id);
+            if is_lost && !next.named(&table.value.name).is_some_and(is_replaced) {
                 next.tables.entry(*id).or_insert_with(|| lost(&table.value));
             }
+        }
+        for trigger in next.triggers.values_mut().map(|it| &mut it.value) {
+            let name = next.tables.get(&trigger.table).map(|it| &it.value.name);
+            let was_meant_to_run = |(uuid, last): (&String, &Listed<Trigger>)| {
+                let is_lost = (last.is_lost || has_lost_data) && !view.triggers.contains_key(uuid);
+                let last = &last.value;
+                last.function == trigger.function
+                    && self.tables.get(&last.table).map(|it| &it.value.name) == name
+                    && (last.awaits_enabling || (is_lost && last.is_enabled))
+            };
+            trigger.awaits_enabling =
+                !trigger.is_enabled && self.triggers.iter().any(was_meant_to_run);
         }
         for (uuid, trigger) in &self.triggers {
             if (trigger.is_lost || has_lost_data)
@@ -161,7 +182,8 @@ impl Contents {
     }
 
     fn named(&self, name: &TableName) -> Option<(TableId, &Definition)> {
-        let mut tables = self.tables.iter().map(|(id, it)| (*id, &it.value));
+        let live = self.tables.iter().filter(|(_, it)| !it.is_lost);
+        let mut tables = live.map(|(id, it)| (*id, &it.value));
         tables.find(|(_, table)| table.name == *name)
     }
 }

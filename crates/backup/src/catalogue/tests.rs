@@ -3,7 +3,8 @@ use model::{Stream, Table};
 use super::*;
 
 /// Words: `a1` is the table `aaa` with the id 1, `?1` an unread record, and `~1` a table that may
-/// return. `x>1` is a trigger of table 1. `lost` says that ZooKeeper has lost data.
+/// return. `x>1` is a trigger of table 1, and `off>1` a disabled one. `+1` says that a restore has
+/// filled table 1. `lost` says that ZooKeeper has lost data.
 fn view(words: &str) -> View {
     let mut view = View {
         folders: [TableId(1)].into(),
@@ -14,6 +15,8 @@ fn view(words: &str) -> View {
         let id = TableId(digit.parse().unwrap_or_default());
         if word == "lost" {
             view.has_lost_data = true;
+        } else if kind == "+" {
+            view.restored.insert(id);
         } else if kind == "~" {
             view.returning.insert(id);
         } else if kind == "?" {
@@ -23,6 +26,8 @@ fn view(words: &str) -> View {
                 table: id,
                 stream: id.0,
                 function: "ship".to_owned(),
+                is_enabled: uuid != "off",
+                awaits_enabling: false,
                 settings: serde_json::Value::Null,
             };
             view.triggers.insert(uuid.to_owned(), Some(trigger));
@@ -71,8 +76,9 @@ fn what_is_deleted_goes_and_what_is_lost_stays() {
         ("a1 x>1, lost a1 x>1", "1 x>1"),
         ("a1 x>1, lost, a1 y>1", "1 y>1"),
         ("a1 x>1, lost, a1, ", "-1"),
-        ("a1 x>1, lost, a2", "2 -1 x>2!"),
-        ("a1 x>1, lost, a2 y>2", "2 -1 y>2"),
+        ("a1 x>1, lost, a2", "1! 2 x>1!"),
+        ("a1 x>1, lost, a2, a2 +2", "2 -1 x>2!"),
+        ("a1 x>1, lost, a2 +2 y>2", "2 -1 y>2"),
         // Table 2 has no backup.
         ("a1 b2 x>2, lost a1 ~2, a1 b2", "1 2 x>2!"),
         ("a1 b2 x>2, lost a1, a1 b2", "1 2 x>2!"),
@@ -80,6 +86,23 @@ fn what_is_deleted_goes_and_what_is_lost_stays() {
         let steps = views.split(',').map(view);
         let contents = steps.fold(Contents::default(), |last, view| last.updated(&view));
         assert_eq!(shown(&contents), expected, "{views}");
+    }
+}
+
+#[test]
+fn the_replacement_of_a_lost_trigger_awaits_enabling() {
+    for (views, expected) in [
+        ("a1 x>1, lost a1 off>1, a1 off>1", true),
+        ("a1 x>1, lost a1, a1 off>1", true),
+        ("a1 x>1, a1 off>1", false),
+        ("a1 x>1, lost a1 off>1, a1 x>1, a1 off>1", false),
+    ] {
+        let steps = views.split(',').map(view);
+        let contents = steps.fold(Contents::default(), |last, view| last.updated(&view));
+        assert_eq!(
+            contents.triggers["off"].value.awaits_enabling, expected,
+            "{views}"
+        );
     }
 }
 

@@ -97,6 +97,8 @@ pub struct Table<B> {
     pub backups: Vec<B>,
     /// The start of the schedule's interval, for the newest scheduled one of these backups.
     pub slot_millis: Option<u64>,
+    /// Why its newest state can't be read: a damaged file, or an error of the store.
+    pub trouble: Option<String>,
     /// The settings of its triggers.
     pub triggers: Vec<Value>,
 }

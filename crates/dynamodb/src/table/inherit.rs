@@ -52,6 +52,8 @@ impl Extent {
 pub enum Omission {
     /// The replicas of a global table.
     Replicas,
+    /// The number of replicas of each shard, because too few nodes were running.
+    ReplicaCount,
     /// The tags that make a table the target of a `sync`.
     SyncTags,
     /// Contributor Insights or a key of KMS, which only `local` describes.
@@ -217,6 +219,11 @@ impl Pending {
             );
         }
     }
+}
+
+/// Whether a restore has filled this table.
+pub fn is_restored(table: &Table) -> bool {
+    table.features.backups.loading.is_none() && !stored(&table.settings)[SUMMARY].is_null()
 }
 
 fn patch(settings: &mut TableSettings, patch: &Value) {

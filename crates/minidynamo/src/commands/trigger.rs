@@ -219,7 +219,7 @@ async fn enable(uuids: &[String], context: &Context) -> Result<(), Failure> {
             Ok(()) => {}
             Err(failure) if uuids.len() == 1 => return Err(failure),
             Err(failure) => {
-                failures.push(failure.with_advice(&format!("trigger {uuid} was not enabled")))
+                failures.push(failure.with_advice(&format!("trigger {uuid} was not enabled")));
             }
         }
     }

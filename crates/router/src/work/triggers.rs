@@ -96,6 +96,8 @@ impl Triggers {
             table: trigger.table_id,
             stream: trigger.stream,
             function: trigger.settings.function.clone(),
+            is_enabled: trigger.settings.enabled,
+            awaits_enabling: false,
             settings: serde_json::json!(trigger.settings),
         })
     }

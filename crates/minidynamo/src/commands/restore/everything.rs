@@ -221,8 +221,13 @@ impl Run<'_> {
             output::remark(remark);
         }
         let disabled = self.triggers.iter().filter(|it| it.awaits_enabling());
-        let uuids: Vec<_> = disabled.map(|it| it.uuid.as_str()).collect();
+        let uuids: Vec<_> = disabled.clone().map(|it| it.uuid.as_str()).collect();
         if !uuids.is_empty() {
+            if let Some(age) = disabled.filter_map(|it| it.max_age_seconds).min() {
+                output::remark(&format!(
+                    "warning: one of the triggers drops records that are older than {age} s"
+                ));
+            }
             if is_own {
                 output::remark(
                     "note: the triggers begin at their streams' oldest records, so functions get some records again",

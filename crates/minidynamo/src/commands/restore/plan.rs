@@ -21,7 +21,6 @@ type Table = survey::Table<Backup>;
 
 #[derive(Debug, Default)]
 pub(super) struct Plan<'a> {
-    /// In the order of their names.
     pub(super) steps: Vec<Step<'a>>,
     /// The tables that may have been deleted.
     pub(super) doubtful: Vec<&'a str>,
@@ -57,8 +56,8 @@ impl<'a> Plan<'a> {
         let last_millis = backups.filter_map(newest_time).max().unwrap_or_default();
         let last_slot = survey.tables.iter().filter_map(|it| it.slot_millis).max();
         let current = named
-            .values()
-            .filter_map(|it| current_history(it, last_millis));
+            .iter()
+            .filter_map(|(_, it)| current_history(it, last_millis));
         let common = current.filter_map(newest_time).min();
         let mut plan = Self {
             deleted: survey.tables.len() - named.len(),
@@ -92,8 +91,9 @@ impl<'a> Plan<'a> {
     }
 }
 
-/// The tables that were not deleted. Of several with one name, all but the last were.
-fn last_of_each_name(tables: &[Table]) -> BTreeMap<&str, &Table> {
+/// The tables that were not deleted. Of several with one name, all but the last were, unless
+/// ZooKeeper has lost them. These come at the end.
+fn last_of_each_name(tables: &[Table]) -> Vec<(&str, &Table)> {
     let mut oldest_first: Vec<_> = tables
         .iter()
         .filter(|it| it.standing != Standing::Deleted)
@@ -108,10 +108,15 @@ fn last_of_each_name(tables: &[Table]) -> BTreeMap<&str, &Table> {
         )
     });
     let mut named = BTreeMap::new();
+    let mut lost = Vec::new();
     for table in oldest_first {
-        named.extend(table.name.as_deref().map(|name| (name, table)));
+        match table.name.as_deref() {
+            Some(name) if table.standing == Standing::Lost => lost.push((name, table)),
+            name => named.extend(name.map(|name| (name, table))),
+        }
     }
-    named.retain(|_, table| {
+    let mut named: Vec<_> = named.into_iter().chain(lost).collect();
+    named.retain(|(_, table)| {
         newest_history(table).is_none_or(|it| it.status != Status::TableDeleted)
     });
     named
@@ -122,7 +127,8 @@ fn newest_history(table: &Table) -> Option<&Backup> {
 }
 
 fn current_history(table: &Table, last_millis: u64) -> Option<&Backup> {
-    let history = newest_history(table).filter(|it| it.status == Status::Available)?;
+    let history = newest_history(table)
+        .filter(|it| it.status == Status::Available && table.trouble.is_none())?;
     (last_millis - newest_time(history)? <= LAST_HOUR_MILLIS).then_some(history)
 }
 
@@ -144,6 +150,7 @@ fn newest_state(table: &Table) -> Action<'_> {
     }
     Action::Missing(match table.backups.last().and_then(unusable) {
         Some(why) => format!("its last backup can't be restored: {why}"),
+        None if table.trouble.is_some() => "its backups can't be read".to_owned(),
         None => "it has no backup".to_owned(),
     })
 }

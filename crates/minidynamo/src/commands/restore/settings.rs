@@ -37,6 +37,7 @@ pub(super) async fn complete(
     let mut failures = Vec::new();
     for omitted in summary[inherit::OMITTED].as_array().into_iter().flatten() {
         match Omission::deserialize(omitted) {
+            Ok(Omission::ReplicaCount) => remarks.push(format!("note: too few nodes were running, so table {name} may have fewer replicas than its source")),
             Ok(Omission::SyncTags) => remarks.push(note("tags of `sync`")),
             Ok(Omission::LocalOnly) => remarks.push(note("settings that only `local` has")),
             Ok(Omission::Replicas) if summary[inherit::MEMBER] == json!(Extent::Basic) => remarks.push(note("replicas")),

@@ -15,6 +15,7 @@ pub(super) struct Restored {
     function: String,
     is_enabled: bool,
     was_enabled: bool,
+    pub(super) max_age_seconds: Option<u32>,
 }
 
 impl Restored {
@@ -29,6 +30,7 @@ impl Restored {
             function,
             is_enabled,
             was_enabled,
+            ..
         } = self;
         if json {
             let line = json!({"trigger": uuid, "table": table, "function": function, "enabled": is_enabled, "was_enabled": was_enabled});
@@ -75,6 +77,7 @@ pub(super) async fn restore(
         uuid: mapping["UUID"].as_str().unwrap_or_default().to_owned(),
         table: name.to_owned(),
         function: settings.function,
+        max_age_seconds: settings.max_age_seconds,
         is_enabled: mapping["State"] == "Enabled",
         was_enabled,
     })

@@ -47,6 +47,8 @@ pub(crate) struct History {
     /// The numbers of its newest copy.
     pub(crate) items: u64,
     pub(crate) bytes: u64,
+    /// Why its newest changes can't be read.
+    pub(crate) damage: Option<backup::Error>,
     /// `None`: its cluster may still write it, or was lost.
     pub(crate) end: Option<End>,
 }
@@ -264,6 +266,7 @@ async fn history(admin: &Admin, folder: &Folder) -> Result<Option<State>, Error>
         table: newest.table.clone(),
         items: copy.items,
         bytes: copy.bytes,
+        damage: timeline.damage.clone(),
         end,
     }))))
 }

@@ -11,6 +11,7 @@
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
+use ::dynamodb::table::inherit::is_restored;
 use backup::Definition;
 use backup::catalogue::{Catalogue, Contents, View};
 use coordination::records::{decode_body, encode_body};
@@ -236,8 +237,9 @@ impl Writer<'_> {
         for id in tables.iter().filter_map(|it| it.parse().ok()) {
             let table = snapshot.by_id(id).map(|it| &it.value);
             if table.is_none_or(|it| it.state != TableState::Deleting && !it.is_hidden()) {
-                let loaded = table.filter(|it| it.features.backups.loading.is_none());
-                view.tables.insert(id, loaded.map(Definition::of));
+                view.tables.insert(id, table.map(Definition::of));
+                view.restored
+                    .extend(table.is_some_and(is_restored).then_some(id));
             }
         }
         for uuid in triggers {

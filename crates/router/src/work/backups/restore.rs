@@ -4,6 +4,7 @@
 use std::ops::RangeInclusive;
 
 use ::dynamodb::backup::meant_millis;
+use ::dynamodb::table::inherit::{Omission, Pending};
 use ::dynamodb::tags;
 use ::dynamodb::time::utc;
 use backup::{Definition, Ending, Folder, Timeline};
@@ -309,7 +310,7 @@ fn in_timeline(
 pub(crate) async fn begin(
     admin: &Admin,
     point: &Point,
-    (name, settings, features): (TableName, TableSettings, Features),
+    (name, mut settings, features): (TableName, TableSettings, Features),
     deadline: Instant,
 ) -> Result<Table, Error> {
     let nodes = admin.directory.snapshot().live.len();
@@ -332,6 +333,9 @@ pub(crate) async fn begin(
         1
     };
     let replicas = point.table.replicas;
+    if replicas as usize > nodes && matches!(Pending::of(&settings), Ok(Some(_))) {
+        Omission::ReplicaCount.note(&mut settings);
+    }
     let table = NewTable {
         id: None,
         name,

@@ -121,6 +121,7 @@ impl Survey<'_> {
             standing: Standing::Unlisted,
             backups: Vec::new(),
             slot_millis: None,
+            trouble: None,
             triggers: Vec::new(),
         };
         let listed = self.add_catalogued(&mut table);
@@ -138,6 +139,24 @@ impl Survey<'_> {
         if table.standing == Standing::Deleted && !self.request.with_deleted {
             return Ok(Some(table));
         }
+        match self.add_stored(&mut table, listed).await {
+            // With the deleted tables, the caller wants a complete list.
+            Err(Error::Archive(error)) if !self.request.with_deleted => {
+                table.name.get_or_insert_with(|| id.to_string());
+                table.trouble = Some(error.to_string());
+            }
+            added => added?,
+        }
+        Ok(Some(table).filter(|it| it.name.is_some() || it.standing == Standing::Deleted))
+    }
+
+    /// Fills in what the table's folder has.
+    async fn add_stored(
+        &self,
+        table: &mut Table<Backup>,
+        listed: Option<&Definition>,
+    ) -> Result<(), Error> {
+        let id = table.id;
         let folder = (self.request.cluster, id);
         let archives = self.repository.archives_from(folder, 0, usize::MAX).await?;
         if table.standing == Standing::Unlisted
@@ -147,7 +166,7 @@ impl Survey<'_> {
         {
             table.standing = Standing::Deleted;
             if !self.request.with_deleted {
-                return Ok(Some(table));
+                return Ok(());
             }
         }
         table.backups = self.backups(id, archives, listed).await?;
@@ -155,10 +174,35 @@ impl Survey<'_> {
             .backups
             .last()
             .map(|it| it.info.table.name.to_string());
-        table.name = table.name.or(newest_name);
+        table.name = table.name.take().or(newest_name);
         let scheduled = table.backups.iter().filter_map(|it| it.info.scheduled);
         table.slot_millis = scheduled.map(|it| it.slot_millis).next_back();
-        Ok(Some(table).filter(|it| it.name.is_some()))
+        table.trouble = self.damage(&table.backups).await?.map(|it| it.to_string());
+        Ok(())
+    }
+
+    /// A damaged file that hides a table's newest state. A backup that was only interrupted has none.
+    async fn damage(&self, backups: &[Backup]) -> Result<Option<backup::Error>, Error> {
+        let history = backups.iter().rfind(|it| it.info.time.is_none());
+        let on_demand = backups.iter().rfind(|it| it.info.time.is_some());
+        for newest in [history, on_demand] {
+            match newest.map(|it| (it.id, &it.state)) {
+                Some((_, State::Continuous(it))) if it.end.is_none() => {
+                    return Ok(it.damage.clone());
+                }
+                Some((id, State::Failed(_))) => {
+                    let folder = self.repository.folder(id);
+                    let mut timeline = super::timeline(self.admin, &folder, None).await?;
+                    let damage = folder.required_info().await.err();
+                    let damage = damage.or(timeline.damage).or(timeline.copies.damage.pop());
+                    if damage.is_some() {
+                        return Ok(damage);
+                    }
+                }
+                _ => {}
+            }
+        }
+        Ok(None)
     }
 
     /// Fills in what the catalogue says. Returns the table's definition, if it has that.
@@ -176,7 +220,13 @@ impl Survey<'_> {
         };
         for trigger in contents.triggers.values().map(|it| &it.value) {
             if trigger.table == table.id && contents.is_connected(trigger) {
-                table.triggers.push(trigger.settings.clone());
+                let mut settings = trigger.settings.clone();
+                if trigger.awaits_enabling
+                    && let Some(enabled) = settings.get_mut("enabled")
+                {
+                    *enabled = true.into();
+                }
+                table.triggers.push(settings);
             }
         }
         Some(&listed.value)
@@ -210,7 +260,8 @@ impl Survey<'_> {
         let mut has_failure = false;
         while let Some(id) = older.pop() {
             let is_wanted = |id, info: &Info| {
-                !is_of_copy(listed, id, info) && (is_newest || self.has_name(info.name.as_deref()))
+                !is_of_copy(listed, id, info, self.precedes_catalogue(id))
+                    && (is_newest || self.has_name(info.name.as_deref()))
             };
             let backup =
                 match catalog::read(self.admin, &self.repository.folder(id), &is_wanted).await {
@@ -264,9 +315,16 @@ impl Survey<'_> {
 
 /// Whether the catalogue shows that a copy of the cluster has made a backup. It can't know of the
 /// backups that began after it was written.
-fn is_of_copy(listed: Option<&Definition>, id: ArchiveId, info: &Info) -> bool {
+fn is_of_copy(
+    listed: Option<&Definition>,
+    id: ArchiveId,
+    info: &Info,
+    precedes_catalogue: bool,
+) -> bool {
     listed.is_some_and(|table| {
-        !stamps::may_follow(&table.features, id.number, &info.table.features)
-            && stamps::is_foreign(&table.features, id.number, &info.table.features)
+        let recorded = &info.table.features;
+        let may_follow =
+            !precedes_catalogue && stamps::may_follow(&table.features, id.number, recorded);
+        !may_follow && stamps::is_foreign(&table.features, id.number, recorded)
     })
 }

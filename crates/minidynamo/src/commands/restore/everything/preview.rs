@@ -3,6 +3,7 @@
 use dynamodb::backup::survey::Standing;
 
 use super::Missing;
+use crate::commands::backup::catalog::Status;
 use crate::commands::restore::choice::{LAST_HOUR_MILLIS, unusable};
 use crate::commands::restore::plan::{Action, Plan, Step};
 use crate::commands::restore::survey::Survey;
@@ -92,6 +93,11 @@ fn of_step(
         "backup"
     };
     let mut lines = vec![format!("restoring {name} from its {kind}, as of {time}")];
+    if source.status == Status::Broken {
+        lines.push(format!(
+            "warning: the history of table {name} broke, so it lacks the last writes"
+        ));
+    }
     if table.standing == Standing::Lost {
         lines.push(format!(
             "note: ZooKeeper had lost table {name}, so it may have been deleted on purpose"
@@ -133,6 +139,11 @@ pub(super) fn unknowns(
             "the catalogue".to_owned(),
             "this cluster has not written one: create lost triggers again".to_owned(),
         );
+    }
+    for Step { name, table, .. } in &plan.steps {
+        if let Some(trouble) = &table.trouble {
+            add(format!("the newest state of table {name}"), trouble.clone());
+        }
     }
     if survey.hidden > 0 {
         add(

@@ -52,6 +52,7 @@ impl Service {
                     .map(|it| described(admin, it).details(region))
                     .collect(),
                 slot_millis: table.slot_millis,
+                trouble: table.trouble,
                 triggers: table.triggers,
             });
         }
