@@ -9,7 +9,7 @@ mod load;
 mod plan;
 mod settings;
 mod sources;
-mod survey;
+pub(super) mod survey;
 mod triggers;
 
 use client::Reason;

@@ -7,11 +7,13 @@ use std::collections::BTreeSet;
 
 use api::v1::ListTablesResponse;
 use client::Reason;
+use dynamodb::backup::survey::{Request, Standing};
 use serde_json::json;
 
 use super::call;
 use super::catalog::{self, Backup};
 use crate::commands::Context;
+use crate::commands::restore::survey::Survey;
 use crate::failure::Failure;
 
 /// The backups of this cluster's deleted tables that have expired by the retention clock.
@@ -30,7 +32,25 @@ pub(super) async fn find(context: &Context) -> Result<Vec<Backup>, Failure> {
             _ => {}
         }
     }
+    let lost = lost_tables(context, &cluster).await?;
+    backups.retain(|it| it.table_id.as_ref().is_some_and(|id| !lost.contains(id)));
     of_deleted_tables(backups, &context.client.list_tables().await?)
+}
+
+/// The ids of the tables that ZooKeeper has lost, also if an operator has freed their names.
+async fn lost_tables(context: &Context, cluster: &str) -> Result<BTreeSet<String>, Failure> {
+    let unknown = || {
+        Failure::new("nothing was deleted, because a router can't name the lost tables: upgrade it")
+    };
+    let request = Request {
+        cluster: cluster.parse().map_err(|_| unknown())?,
+        after: None,
+        with_deleted: false,
+    };
+    let survey = Survey::read(context, request, None).await?;
+    let tables = survey.ok_or_else(unknown)?.tables;
+    let lost = tables.iter().filter(|it| it.standing == Standing::Lost);
+    Ok(lost.map(|it| it.id.to_string()).collect())
 }
 
 fn has_expired(backup: &Backup, cluster: &str, now_millis: u64) -> bool {

@@ -11,16 +11,16 @@ use crate::failure::Failure;
 
 /// What the backup store has of one cluster.
 #[derive(Debug, Default)]
-pub(super) struct Survey {
-    pub(super) cluster: Cluster,
-    pub(super) tables: Vec<Table<Backup>>,
+pub(crate) struct Survey {
+    pub(crate) cluster: Cluster,
+    pub(crate) tables: Vec<Table<Backup>>,
     /// The number of tables and triggers that the access key may not see.
-    pub(super) hidden: usize,
+    pub(crate) hidden: usize,
 }
 
 impl Survey {
     /// `None` if a router of an older release has answered.
-    pub(super) async fn read(
+    pub(crate) async fn read(
         context: &Context,
         mut request: Request,
         backup_name: Option<&str>,

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::record::{self, Kind};
-use super::{Error, catalog, on_demand, own_cluster, retention};
+use super::{Error, catalog, cataloguer, on_demand, own_cluster, retention};
 use crate::core::admin::Admin;
 use crate::core::background::reporter::Topic;
 use crate::core::background::shards::soon;
@@ -102,6 +102,16 @@ async fn visit_all(admin: &Admin, collection: Option<&mut Failures>) -> Result<F
     Ok(failures)
 }
 
+/// Whether a table that the directory lacks may not have been deleted. The catalogue also knows the
+/// lost tables whose names an operator has freed.
+async fn may_be_lost(admin: &Admin, table: TableId) -> Result<bool, Error> {
+    if admin.directory.may_return(table) {
+        return Ok(true);
+    }
+    let catalogue = cataloguer::readable(admin, own_cluster(admin)?).await?;
+    Ok(catalogue.is_some_and(|it| it.contents.tables.contains_key(&table)))
+}
+
 impl Pass<'_> {
     async fn visit(&mut self, table: (ClusterId, TableId)) -> Result<(), Error> {
         let archives = self.repository.archives_from(table, 0, usize::MAX).await?;
@@ -132,7 +142,10 @@ impl Pass<'_> {
         };
         let table = self.admin.directory.snapshot().by_id(id.table).cloned();
         // The history of a table that ZooKeeper has lost would count as ended.
-        if table.is_none() && self.admin.directory.may_return(id.table) && !mutant!(GcOfLostTable) {
+        if table.is_none()
+            && may_be_lost(self.admin, id.table).await.unwrap_or(true)
+            && !mutant!(GcOfLostTable)
+        {
             return;
         }
         let archive = table.and_then(|it| it.value.features.backups.archive(id.number));

@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::*;
+use crate::features::held_names::free;
 
 #[tokio::test]
 async fn the_history_of_a_table_that_may_return_outlasts_its_period() {
@@ -22,6 +23,20 @@ async fn the_history_of_a_table_that_may_return_outlasts_its_period() {
     things.create(TABLE, "", &json!({})).await;
     things.set_recovery(true).await;
     things.next_moment().await;
+    let repository = backup::Repository::new(
+        store.clone(),
+        environment::Offload::Inline,
+        Duration::from_secs(60),
+    );
+    let (id, _) = repository.tables().await.unwrap()[0];
+    let until_catalogued = async |is_lost: bool| {
+        eventually("the catalogue has the table", async || {
+            let catalogue = repository.catalogue(id).await.unwrap();
+            catalogue.is_some_and(|it| it.contents.tables.values().any(|it| it.is_lost == is_lost))
+        })
+        .await;
+    };
+    until_catalogued(false).await;
 
     let (session, name) = (things.cluster.store.session(), TABLE.parse().unwrap());
     let table = registry::find_table(&*session, &name).await.unwrap();
@@ -38,7 +53,11 @@ async fn the_history_of_a_table_that_may_return_outlasts_its_period() {
         let file = files.iter().find(|it| it.path.ends_with(end));
         file.map(|it| it.modified_millis)
     };
-    for days in [100, 200, 300] {
+    for days in [100, 200, 300, 400, 500] {
+        if days == 300 {
+            until_catalogued(true).await;
+            free(&things.router, TABLE).await.unwrap();
+        }
         let millis = days * 86_400_000;
         store_millis.store(millis, Ordering::SeqCst);
         eventually("another clean-up begins", async || {
