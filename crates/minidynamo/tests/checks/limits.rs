@@ -84,6 +84,8 @@ fn evaluate(module: &str, code: &str) -> i64 {
         value(seconds) * 1000
     } else if let Some(minutes) = argument("Duration::from_mins(") {
         value(minutes) * 60_000
+    } else if let Some(hours) = argument("Duration::from_hours(") {
+        value(hours) * 3_600_000
     } else if let Some((left, right)) = code.rsplit_once(" << ") {
         value(left) << value(right)
     } else if let Some((left, right)) = code.rsplit_once(" * ") {
