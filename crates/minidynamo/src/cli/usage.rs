@@ -173,7 +173,7 @@ mod tests {
             ),
             (
                 "minidynamo backup delete",
-                "Usage: minidynamo backup delete [OPTIONS] <BACKUP>",
+                "Usage: minidynamo backup delete [OPTIONS] [BACKUP]",
             ),
             (
                 "minidynamo sett",
