@@ -1196,6 +1196,12 @@ catalogue! {
         needs: "more expired items than fit into the change log, and a reader that is slower than TTL",
         caught_by: Test("router"),
     }
+    ExpiryForgetsSilentNode "expiry-forgets-silent-node" {
+        mistake: "TTL takes a node that does not answer for one that has served no consumer.",
+        violates: "a healthy reader gets the record of each expired item",
+        needs: "a wave of expired items just after the failure of a node from which a consumer has read",
+        caught_by: Test("router"),
+    }
     ExpiryWaitsForEver "expiry-waits-for-ever" {
         mistake: "TTL waits for a slow reader without a limit.",
         violates: "expired items are deleted",

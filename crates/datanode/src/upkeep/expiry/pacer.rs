@@ -69,8 +69,10 @@ pub(super) struct Pacer {
     wave: Wave,
     /// They stay when their replica dies.
     reads: Reads,
-    /// When this node took over the search. `None` once it has seen the log small.
-    taken_over: Option<Instant>,
+    /// When this node took over the search.
+    taken_over: Instant,
+    /// Whether the log has been below half of its share since then.
+    was_small: bool,
     has_given_up: bool,
 }
 
@@ -80,7 +82,8 @@ impl Pacer {
             credit: Credit::new(0, 0),
             wave: Wave::default(),
             reads: Reads::default(),
-            taken_over: Some(Instant::now()),
+            taken_over: Instant::now(),
+            was_small: false,
             has_given_up: false,
         }
     }
@@ -141,9 +144,7 @@ impl Pacer {
         };
         let progress = &configured.progress;
         let mut space = links.expiry_share(shard).await;
-        if progress.bytes <= space / 2 {
-            self.taken_over = None;
-        }
+        self.was_small |= progress.bytes <= space / 2;
         let space_is_short = links.readers.board().space_is_short.load(Ordering::Relaxed);
         if space_is_short {
             space = space.min(least_limit(!progress.streams.is_empty()));
@@ -190,8 +191,9 @@ impl Pacer {
         let nodes = links.place(shard).unwrap_or_else(|| vec![links.node]);
         let now_millis = links.clock.now().monotonic_millis;
         let answers = join_all(nodes.iter().map(|&node| links.stream_reads(node, shard))).await;
-        let lacks_reads =
-            answers.contains(&None) || search.shared.started.elapsed() < RECONNECT_TIME;
+        // Otherwise each new server would hold up its first wave.
+        let has_restarted = !self.was_small && search.shared.started.elapsed() < RECONNECT_TIME;
+        let has_silent_node = answers.contains(&None) && !mutant!(ExpiryForgetsSilentNode);
         for read in answers.into_iter().flatten().flatten() {
             self.reads.add(read, now_millis);
         }
@@ -204,11 +206,7 @@ impl Pacer {
                 reader: Reader::Consumer,
             })
             .collect();
-        if lacks_reads
-            && self
-                .taken_over
-                .is_some_and(|it| it.elapsed() < RECONNECT_TIME)
-        {
+        if (has_restarted || has_silent_node) && self.taken_over.elapsed() < RECONNECT_TIME {
             cursors.push(Cursor {
                 position: 0,
                 reader: Reader::UnknownConsumers,

@@ -32,23 +32,14 @@ impl Things {
         self.read("Scan", scan).await.is_ok_and(|it| it.is_empty())
     }
 
-    /// Returns the node's place among the running ones.
-    pub(super) async fn until_ttl_waits_for(&self, reader: &str) -> usize {
+    pub(super) async fn until_ttl_waits_for(&self, reader: &str) {
         let text = format!("TTL of table {TABLE} waits for {reader}");
         let waits = |node: &DescribeResponse| node.trouble.contains(&text);
-        let mut node = None;
-        eventually("a node names the reader", async || {
+        eventually(&text, async || {
             assert!(!self.is_wave_deleted().await, "TTL has not waited");
-            node = self
-                .cluster
-                .describe_nodes(None)
-                .await
-                .iter()
-                .position(waits);
-            node.is_some()
+            self.cluster.describe_nodes(None).await.iter().any(waits)
         })
         .await;
-        node.unwrap()
     }
 
     /// Returns the ARN of a stream that will get only the deletions.
@@ -67,24 +58,27 @@ impl Things {
 
 /// One thread, so that the nodes' tasks see a mutant.
 #[tokio::test]
-async fn ttl_waits_for_a_consumer_also_when_the_leader_stops() {
+async fn ttl_waits_for_a_consumer() {
     let (mut things, arn) = Things::with_wave().await;
     // A router that has not written may read from any replica.
     things.router = things.cluster.router().await;
     let mut iterators = things.iterators(&arn, "LATEST").await;
-    // Only the leader learns of these reads.
-    for iterator in &iterators {
-        let request = json!({"ShardIterator": iterator, "ConsistentRead": true});
-        things.call("GetRecords", request).await;
-    }
+    things.records(&mut iterators, 0).await;
     things.enable_ttl().await;
-    let leader = things.until_ttl_waits_for("a consumer").await;
-    things.cluster.nodes[leader].stop().await;
-    things.until_ttl_waits_for("the consumers").await;
+    things.until_ttl_waits_for("a consumer").await;
     let mut count = things.records(&mut iterators, WAVE / 2).await.len();
     things.until_ttl_waits_for("a consumer").await;
     count += things.records(&mut iterators, WAVE - count).await.len();
     assert_eq!(count, WAVE);
+}
+
+/// Whichever node leads, it can't know which pages the stopped one has served.
+#[tokio::test]
+async fn ttl_waits_for_the_consumers_of_a_stopped_node() {
+    let (mut things, _) = Things::with_wave().await;
+    things.cluster.nodes[0].stop().await;
+    things.enable_ttl().await;
+    things.until_ttl_waits_for("the consumers").await;
 }
 
 #[cfg(feature = "mutants")]
@@ -92,7 +86,12 @@ async fn ttl_waits_for_a_consumer_also_when_the_leader_stops() {
 fn ttl_that_outruns_a_consumer_is_noticed() {
     mutants::assert_noticed(
         mutants::Mutant("ExpiryOutrunsReaders"),
-        ttl_waits_for_a_consumer_also_when_the_leader_stops,
+        ttl_waits_for_a_consumer,
+        "TTL has not waited",
+    );
+    mutants::assert_noticed(
+        mutants::Mutant("ExpiryForgetsSilentNode"),
+        ttl_waits_for_the_consumers_of_a_stopped_node,
         "TTL has not waited",
     );
 }
