@@ -16,6 +16,7 @@ use super::*;
 mod clock;
 mod expiry;
 mod forks;
+mod leftovers;
 mod long_histories;
 mod many_copies;
 mod parts;
