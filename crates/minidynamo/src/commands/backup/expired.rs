@@ -48,8 +48,18 @@ async fn lost_tables(context: &Context, cluster: &str) -> Result<BTreeSet<String
         with_deleted: false,
     };
     let survey = Survey::read(context, request, None).await?;
-    let tables = survey.ok_or_else(unknown)?.tables;
-    let lost = tables.iter().filter(|it| it.standing == Standing::Lost);
+    lost_in(&survey.ok_or_else(unknown)?)
+}
+
+fn lost_in(survey: &Survey) -> Result<BTreeSet<String>, Failure> {
+    if let Some(damage) = &survey.cluster.damage {
+        return Err(Failure::new(format!(
+            "nothing was deleted, because the lost tables are unknown ({damage}): try again in a minute"
+        )));
+    }
+    let tables = survey.tables.iter();
+    // The catalogue marks a lost table only after a minute, and only if the store takes writes.
+    let lost = tables.filter(|it| matches!(it.standing, Standing::Lost | Standing::Listed));
     Ok(lost.map(|it| it.id.to_string()).collect())
 }
 
@@ -76,6 +86,8 @@ fn of_deleted_tables(
 #[cfg(test)]
 mod tests {
     use api::v1::TableSummary;
+    use dynamodb::backup::survey::Table;
+    use model::TableId;
 
     use super::*;
 
@@ -94,6 +106,33 @@ mod tests {
                 "{details}"
             );
         }
+    }
+
+    #[test]
+    fn the_lost_tables_are_known_only_from_a_sound_catalogue() {
+        let table = |id, standing| Table {
+            id: TableId(id),
+            name: None,
+            standing,
+            backups: Vec::new(),
+            slot_millis: None,
+            trouble: None,
+            triggers: Vec::new(),
+        };
+        let mut survey = Survey {
+            tables: vec![
+                table(1, Standing::Deleted),
+                table(2, Standing::Lost),
+                table(3, Standing::Listed),
+            ],
+            ..Survey::default()
+        };
+        assert_eq!(
+            lost_in(&survey).unwrap(),
+            [2, 3].map(|it| TableId(it).to_string()).into()
+        );
+        survey.cluster.damage = Some("its checksum is wrong".to_owned());
+        assert!(lost_in(&survey).is_err());
     }
 
     #[test]

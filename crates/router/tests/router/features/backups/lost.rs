@@ -31,21 +31,31 @@ async fn a_held_name_takes_no_restore_and_keeps_its_history() {
     let router = Client::start(options).await;
     let things = Things { cluster, router };
     things.create("others", "", &json!({})).await;
-    for is_on in [true, false] {
-        let recovery = json!({"PointInTimeRecoveryEnabled": is_on});
-        let request = json!({"TableName": "others", "PointInTimeRecoverySpecification": recovery});
-        things.call("UpdateContinuousBackups", request).await;
-        eventually("a younger history comes and goes", async || {
-            archives().await.iter().any(|it| !kept.contains(it)) == is_on
-        })
-        .await;
-    }
-    assert_eq!(archives().await, kept);
+    let assert_clean_up_spares_it = async || {
+        for is_on in [true, false] {
+            let recovery = json!({"PointInTimeRecoveryEnabled": is_on});
+            let request =
+                json!({"TableName": "others", "PointInTimeRecoverySpecification": recovery});
+            things.call("UpdateContinuousBackups", request).await;
+            eventually("a younger history comes and goes", async || {
+                archives().await.iter().any(|it| !kept.contains(it)) == is_on
+            })
+            .await;
+        }
+        assert_eq!(archives().await, kept);
+    };
+    assert_clean_up_spares_it().await;
 
     let restore = merged(backup, &json!({"TargetTableName": TABLE}));
     things
         .refuses("RestoreTableFromBackup", restore.clone(), "may return")
         .await;
+
+    // Once the name is free, only the catalogue could tell the loss from a deletion.
+    let (folder, _) = kept[0].split_once('/').unwrap();
+    store.refuse(Some("catalogue"));
+    store.write(&format!("{folder}/catalogue.json"), "{").await;
     free(&things.router, TABLE).await.unwrap();
+    assert_clean_up_spares_it().await;
     things.call("RestoreTableFromBackup", restore).await;
 }
