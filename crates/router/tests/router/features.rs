@@ -7,7 +7,7 @@ mod creation;
 mod deployment;
 mod expiry;
 mod fresh_indexes;
-mod held_names;
+pub(crate) mod held_names;
 mod indexes;
 mod repairs;
 mod searches;

@@ -20,6 +20,7 @@ use prost::Message;
 use router::{AuditLog, Demands, Keyring, RouterService};
 use serde_json::{Value, json};
 
+use crate::features::held_names::lose;
 use crate::rights::{KEYS, keys_without, send, start_with};
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
@@ -264,11 +265,16 @@ async fn rights_hold_for_every_route() {
 
 #[tokio::test]
 async fn no_page_of_tables_names_one_of_another_client() {
-    let (_cluster, router, _) = start(KEYS, |_| {}).await;
+    let (cluster, router, _) = start(KEYS, |_| {}).await;
     let admin = client(&router, "admin");
-    for name in ["own-1", "own-2", "own.hidden", "zebra"] {
+    for name in ["other-hidden", "own-1", "own-2", "own.hidden", "zebra"] {
         admin.create_table(name, 1, 3).await.unwrap();
     }
+    lose(&cluster, "other-hidden").await;
+    eventually("the name is held", async || {
+        admin.list_tables().await.unwrap().held_names == ["other-hidden"]
+    })
+    .await;
     for (after, limit, named) in [
         ("", 1, "own-1"),
         ("", 2, "own-1"),

@@ -21,7 +21,7 @@ async fn record(cluster: &Cluster, name: &str) -> Table {
     found.unwrap().unwrap().value
 }
 
-pub(super) async fn lose(cluster: &Cluster, name: &str) -> Table {
+pub(crate) async fn lose(cluster: &Cluster, name: &str) -> Table {
     let table = record(cluster, name).await;
     let nodes = [Node::Table(table.id), Node::Name(table.name.clone())];
     let gone = nodes.map(|node| MultiOp::delete(node.path(), ANY_VERSION));
