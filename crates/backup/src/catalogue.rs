@@ -14,10 +14,10 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use model::{ClusterId, TableId, TableName};
+use model::{ArchiveId, ClusterId, TableId, TableName};
 use serde::{Deserialize, Serialize};
 
-use crate::{Definition, Error, Repository, checksum};
+use crate::{Definition, Error, IDLE_MILLIS, Info, Repository, checksum, stamps};
 
 /// The file's checksum is within so many bytes from its start.
 const TAG_BYTES: u64 = 128;
@@ -97,6 +97,64 @@ pub struct View {
     pub restored: BTreeSet<TableId>,
     /// ZooKeeper lacks the id of the last catalogue.
     pub has_lost_data: bool,
+}
+
+/// Who has made an archive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Author {
+    /// The cluster that has written the catalogue.
+    Cluster,
+    /// A copy of that cluster.
+    Copy,
+    /// Either a copy, or the cluster just after ZooKeeper had lost data.
+    Unknown,
+}
+
+impl Catalogue {
+    /// Judges a backup in the folder of the catalogue, or a history that has not ended.
+    pub fn author(&self, id: ArchiveId, info: &Info) -> Author {
+        let recorded = &info.table.features;
+        let listed = self.contents.tables.get(&id.table);
+        let listed = listed.map(|it| &it.value.features);
+        if info.time.is_none() {
+            if !info.may_be_of_copy
+                || listed.is_some_and(|it| it.backups.archive(id.number).is_some())
+            {
+                return Author::Cluster;
+            }
+            if self.would_know(id) {
+                return Author::Copy;
+            }
+        } else if let Some(features) = listed {
+            if !stamps::is_foreign(features, id.number, recorded) {
+                return Author::Cluster;
+            }
+            if self.would_know(id) || !stamps::may_follow(features, id.number, recorded) {
+                return Author::Copy;
+            }
+        }
+        // The cluster may have died before its next catalogue.
+        if info.may_be_of_copy && !mutant!(UnknownAuthorTrusted) {
+            Author::Unknown
+        } else {
+            Author::Cluster
+        }
+    }
+
+    /// Whether the cluster has made this backup under an id that it has since left to a copy.
+    pub fn has_left_behind(&self, id: ArchiveId, info: &Info) -> bool {
+        let table = self.contents.tables.get(&id.table);
+        self.former_ids.contains(&id.cluster)
+            && table.is_some_and(|it| {
+                stamps::is_own(&it.value.features, id.number, &info.table.features)
+            })
+    }
+
+    /// Whether it was written so long after an archive began that it must know of the archive.
+    pub fn would_know(&self, archive: ArchiveId) -> bool {
+        archive.number.saturating_add(IDLE_MILLIS) < self.written_millis
+            && !self.contents.uncertain.contains(&archive.table)
+    }
 }
 
 impl Contents {

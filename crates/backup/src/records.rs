@@ -56,6 +56,9 @@ pub struct Info {
     /// `None` unless the cluster's schedule has made this backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheduled: Option<Scheduled>,
+    /// Its cluster did not know the store's catalogue, so it may be a copy of the one that wrote that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_be_of_copy: bool,
 }
 
 /// What a scheduled backup records, so that later settings can't shorten its life.

@@ -28,6 +28,12 @@ fn stamps(features: &Features) -> Vec<Stamp> {
     stamps.unwrap_or_default()
 }
 
+fn find(features: &Features, archive: u64) -> Option<Stamp> {
+    stamps(features)
+        .into_iter()
+        .find(|it| it.archive == archive)
+}
+
 /// Notes that the table begins the backup with this number.
 pub fn add(features: &mut Features, archive: u64, random: u64) {
     let mut stamps = stamps(features);
@@ -47,16 +53,16 @@ pub fn first_known(table: &Features) -> u64 {
 /// Whether a table with these features has not begun a backup. `recorded` are the features in the
 /// backup's `archive.json`. A backup without a stamp is never foreign.
 pub fn is_foreign(table: &Features, archive: u64, recorded: &Features) -> bool {
-    let find = |features| {
-        stamps(features)
-            .into_iter()
-            .find(|it| it.archive == archive)
-    };
-    match (find(recorded), find(table)) {
+    match (find(recorded, archive), find(table, archive)) {
         (None, _) => false,
         (Some(stamp), Some(own)) => stamp != own && !mutant!(StampIgnored),
         (Some(_), None) => archive >= first_known(table),
     }
+}
+
+/// Whether a table with these features has certainly begun a backup.
+pub fn is_own(table: &Features, archive: u64, recorded: &Features) -> bool {
+    find(recorded, archive).is_some_and(|it| Some(it) == find(table, archive))
 }
 
 /// Whether a table with these features may have begun a backup later: it has all their stamps.

@@ -71,6 +71,7 @@ impl Archive {
             gap: None,
             has_subfolders: false,
             scheduled: None,
+            may_be_of_copy: false,
         };
         folder.write_info(&info).await.unwrap();
         Self {

@@ -1912,6 +1912,12 @@ catalogue! {
         needs: "a copy of the cluster that begins a backup in the same second",
         caught_by: Test("backup"),
     }
+    UnknownAuthorTrusted "unknown-author-trusted" {
+        mistake: "A backup that is newer than the catalogue always counts as the cluster's own.",
+        violates: "a restore takes no backup of a copy of the cluster",
+        needs: "a copy of the cluster that backs a table up, and stops before it has written a catalogue",
+        caught_by: Test("backup"),
+    }
     LostTakenForDeleted "lost-taken-for-deleted" {
         mistake: "The catalogue drops the tables and triggers that ZooKeeper has lost.",
         violates: "a restore brings back all that was not deleted",

@@ -1,4 +1,4 @@
-use model::{Stream, Table};
+use model::{Archive, Stream, Table, Timestamp};
 
 use super::*;
 
@@ -113,4 +113,118 @@ fn a_loss_that_is_taken_for_a_deletion_is_noticed() {
         mutants::Mutant("LostTakenForDeleted"),
         what_is_deleted_goes_and_what_is_lost_stays
     ));
+}
+
+/// The table of `view("a1")`, after backups with these numbers and stamps.
+fn stamped(backups: &[(u64, u64)]) -> Definition {
+    let mut table = view("a1").tables[&TableId(1)].clone().unwrap();
+    for &(number, random) in backups {
+        table.features.version = number;
+        stamps::add(&mut table.features, number, random);
+    }
+    table
+}
+
+/// The last one of these backups, in the folder of cluster 1.
+fn backup_after(backups: &[(u64, u64)], may_be_of_copy: bool) -> (ArchiveId, Info) {
+    let id = ArchiveId {
+        number: backups.last().unwrap().0,
+        table: TableId(1),
+        cluster: ClusterId(1),
+    };
+    let info = Info {
+        table: stamped(backups),
+        items: 0,
+        bytes: 0,
+        name: None,
+        time: Some(Timestamp::from_millis(id.number)),
+        sources: Vec::new(),
+        gap: None,
+        has_subfolders: false,
+        scheduled: None,
+        may_be_of_copy,
+    };
+    (id, info)
+}
+
+fn catalogue_after(backups: &[(u64, u64)], written_millis: u64) -> Catalogue {
+    let mut view = View::default();
+    view.tables.insert(TableId(1), Some(stamped(backups)));
+    Catalogue {
+        id: String::new(),
+        number: 0,
+        written_millis,
+        first_millis: 0,
+        former_ids: Vec::new(),
+        nodes: 1,
+        contents: Contents::default().updated(&view),
+    }
+}
+
+#[test]
+fn a_backup_that_the_catalogue_lacks_counts_only_if_its_cluster_knew_the_catalogue() {
+    let (own, later, rival) = ([(10, 1)], [(10, 1), (20, 2)], [(10, 7), (20, 2)]);
+    let long_after = 21 + IDLE_MILLIS;
+    for (backups, may_be_of_copy, written_millis, expected) in [
+        (&own[..], true, long_after, Author::Cluster),
+        (&later, false, 11, Author::Cluster),
+        (&later, true, 11, Author::Unknown),
+        (&later, false, long_after, Author::Copy),
+        (&rival, false, 11, Author::Copy),
+    ] {
+        let (id, info) = backup_after(backups, may_be_of_copy);
+        let author = catalogue_after(&own, written_millis).author(id, &info);
+        assert_eq!(author, expected, "{backups:?} {may_be_of_copy}");
+    }
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn trust_in_an_unknown_author_is_noticed() {
+    assert!(mutants::is_noticed(
+        mutants::Mutant("UnknownAuthorTrusted"),
+        a_backup_that_the_catalogue_lacks_counts_only_if_its_cluster_knew_the_catalogue
+    ));
+}
+
+#[test]
+fn a_history_that_the_catalogue_lacks_counts_only_if_its_cluster_knew_the_catalogue() {
+    let long_after = 21 + IDLE_MILLIS;
+    for (is_listed, may_be_of_copy, written_millis, expected) in [
+        (true, true, long_after, Author::Cluster),
+        (false, false, 11, Author::Cluster),
+        (false, true, 11, Author::Unknown),
+        (false, true, long_after, Author::Copy),
+    ] {
+        let (id, mut info) = backup_after(&[(20, 0)], may_be_of_copy);
+        info.time = None;
+        let mut catalogue = catalogue_after(&[], written_millis);
+        let table = &mut catalogue.contents.tables.get_mut(&id.table).unwrap().value;
+        table
+            .features
+            .backups
+            .archives
+            .extend(is_listed.then_some(Archive {
+                id: id.number,
+                recovery_days: Some(1),
+            }));
+        assert_eq!(
+            catalogue.author(id, &info),
+            expected,
+            "{is_listed} {may_be_of_copy}"
+        );
+    }
+}
+
+#[test]
+fn only_a_stamp_shows_a_clusters_backup_under_its_former_id() {
+    let mut catalogue = catalogue_after(&[(10, 1)], 11);
+    let (id, mut info) = backup_after(&[(10, 1)], false);
+    assert!(!catalogue.has_left_behind(id, &info));
+    catalogue.former_ids.push(id.cluster);
+    assert!(catalogue.has_left_behind(id, &info));
+    for other in [&[(10, 7)][..], &[]] {
+        info.table = stamped(other);
+        assert!(!catalogue.has_left_behind(id, &info), "{other:?}");
+    }
 }

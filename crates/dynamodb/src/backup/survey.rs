@@ -66,20 +66,12 @@ pub struct Cluster {
     pub damage: Option<String>,
     /// The ids under which it has older backups.
     pub former_ids: Vec<ClusterId>,
-    /// The clusters that have had its id too.
-    pub forks: Vec<Fork>,
+    /// The clusters that have had its id too, and have taken a new one.
+    pub forks: Vec<ClusterId>,
+    /// Other clusters whose catalogues are damaged, so that they may be forks.
+    pub unreadable: Vec<ClusterId>,
     /// The number of its triggers whose table was deleted, or whose stream was disabled.
     pub ended_triggers: usize,
-}
-
-/// A cluster that has taken a new id, because a copy of it used the old one.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct Fork {
-    /// The new id.
-    pub id: ClusterId,
-    /// When its catalogue was written.
-    pub catalogue_millis: u64,
 }
 
 /// A table that has a folder, or is in the catalogue.
@@ -97,7 +89,8 @@ pub struct Table<B> {
     pub backups: Vec<B>,
     /// The start of the schedule's interval, for the newest scheduled one of these backups.
     pub slot_millis: Option<u64>,
-    /// Why its newest state can't be read: a damaged file, or an error of the store.
+    /// Why its newest state can't be read: a damaged file, an error of the store, or a backup that
+    /// a copy of the cluster may have made.
     pub trouble: Option<String>,
     /// The settings of its triggers.
     pub triggers: Vec<Value>,

@@ -67,7 +67,7 @@ pub struct Args {
     /// Restore a lost cluster: all its tables, their settings and their triggers
     #[arg(long, conflicts_with_all = ["tables", "all", "at", "backup", "to"])]
     everything: bool,
-    /// Go on although a copy of that cluster has newer backups under another id
+    /// Go on although a copy of that cluster once had the same id
     #[arg(long, requires = "everything")]
     ignore_copies: bool,
     /// Restore the tables of --from-cluster that have a history, or the backup in --backup

@@ -33,10 +33,10 @@ pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
         ));
     }
     let survey = survey(cluster, &own, context).await?;
-    let plan = Plan::of(&survey);
     if !is_own && !args.ignore_copies {
-        preview::refuse_newer_copy(&survey, &plan, cluster)?;
+        preview::refuse_shared_id(&survey.cluster, cluster)?;
     }
+    let plan = Plan::of(&survey);
     for line in preview::lines(&survey, &plan) {
         output::remark(&line);
     }
@@ -73,11 +73,15 @@ async fn survey(cluster: &str, own: &str, context: &Context) -> Result<Survey, F
             after: None,
             with_deleted: false,
         };
-        let Some(survey) = Survey::read(context, request, None).await? else {
+        let Some(mut survey) = Survey::read(context, request, None).await? else {
             return Err(Failure::usage(
                 "--everything needs routers of 0.6.0 or later: upgrade them, or use --all",
             ));
         };
+        // A backup under a former id gets the settings that the cluster had under this one.
+        for backup in survey.tables.iter_mut().flat_map(|it| &mut it.backups) {
+            backup.cluster = cluster.to_string();
+        }
         if !survey.tables.is_empty() || survey.hidden > 0 {
             return Ok(survey);
         }
@@ -113,7 +117,7 @@ impl Run<'_> {
         let mut restores = Vec::new();
         for step in &plan.steps {
             match &step.action {
-                Action::Keep => self.keep(step).await,
+                Action::Keep => self.add_triggers(step, &step.name.into()).await,
                 Action::Missing(why) => self.lose(step, why.clone()),
                 Action::Restore { source, millis } => match self.begin(step, source, *millis).await
                 {
@@ -156,16 +160,13 @@ impl Run<'_> {
         Ok(restore)
     }
 
-    async fn keep(&mut self, step: &Step<'_>) {
-        self.add_triggers(step, &step.name.into()).await;
-    }
-
     async fn settle(&mut self, step: &Step<'_>, restore: &Restore<'_>, table: &Value) {
         let name = step.name;
         if table["RestoreSummary"][inherit::MEMBER] != json!(Extent::All) {
-            self.remarks.push(format!(
-                "warning: table {name} has only the settings of --with-settings, and may have served without them"
-            ));
+            self.missing.push(Missing {
+                what: format!("settings of table {name}"),
+                why: "it has only those of --with-settings: finish the cluster's upgrade, and delete the table".to_owned(),
+            });
         }
         match restore.settle(self.context, table).await {
             Ok(remarks) => self.remarks.extend(remarks),
@@ -177,17 +178,17 @@ impl Run<'_> {
     }
 
     async fn add_triggers(&mut self, step: &Step<'_>, target: &Value) {
+        if step.table.triggers.is_empty() {
+            return;
+        }
+        let request = json!({ "TableName": target });
+        let described = call(self.context, "DescribeTable", &request).await;
         for settings in &step.table.triggers {
-            let restored = async {
-                let described = call(
-                    self.context,
-                    "DescribeTable",
-                    &json!({ "TableName": target }),
-                )
-                .await?;
-                triggers::restore(self.context, &described["Table"], settings).await
+            let restored = match &described {
+                Ok(it) => triggers::restore(self.context, &it["Table"], settings).await,
+                Err(failure) => Err(Failure::new(&failure.message)),
             };
-            match restored.await {
+            match restored {
                 Ok(trigger) => self.triggers.push(trigger),
                 Err(failure) => self.lose_trigger(step, settings, failure.message),
             }

@@ -25,8 +25,6 @@ pub(super) struct Plan<'a> {
     /// The tables that may have been deleted.
     pub(super) doubtful: Vec<&'a str>,
     pub(super) deleted: usize,
-    /// The newest time that the store has of any table.
-    pub(super) last_millis: u64,
 }
 
 /// A table that the cluster had.
@@ -61,7 +59,6 @@ impl<'a> Plan<'a> {
         let common = current.filter_map(newest_time).min();
         let mut plan = Self {
             deleted: survey.tables.len() - named.len(),
-            last_millis,
             ..Self::default()
         };
         for (name, table) in named {
@@ -150,7 +147,7 @@ fn newest_state(table: &Table) -> Action<'_> {
     }
     Action::Missing(match table.backups.last().and_then(unusable) {
         Some(why) => format!("its last backup can't be restored: {why}"),
-        None if table.trouble.is_some() => "its backups can't be read".to_owned(),
+        None if table.trouble.is_some() => "none of its backups can be used".to_owned(),
         None => "it has no backup".to_owned(),
     })
 }

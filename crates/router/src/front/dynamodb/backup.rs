@@ -208,7 +208,11 @@ impl Service {
         };
         self.judge_archive(call, sources, &point)?;
         if restore.inherits == Some(Extent::All) {
-            point.take_latest_settings(admin).await?;
+            let cluster = match &restore.source {
+                RestoreSource::Backup(arn) => arn.cluster,
+                RestoreSource::Table(_) => None,
+            };
+            point.take_latest_settings(admin, cluster).await?;
             self.judge_archive(call, sources, &point)?;
         }
         let source = point.table.table(point.archive.table);
@@ -262,7 +266,8 @@ impl Service {
         let found = catalog::find(admin, arn).await?;
         let found = found.ok_or_else(|| arn.not_found())?;
         // A table of the same name in another cluster may belong to somebody else.
-        if !is_own(admin, found.id.cluster) {
+        let mut clusters = arn.cluster.into_iter().chain([found.id.cluster]);
+        if !clusters.all(|it| is_own(admin, it)) {
             self.database
                 .permit(call, Some(arn.table.as_str()), Right::Operator)?;
         }

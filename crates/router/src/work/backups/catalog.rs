@@ -5,9 +5,9 @@ use std::ops::RangeInclusive;
 
 use ::dynamodb::backup::{BackupArn, key};
 use backup::{Definition, End, Ending, Folder, Info};
-use model::{ArchiveId, Table, Timestamp};
+use model::{ArchiveId, ClusterId, Table, Timestamp};
 
-use super::{Error, own_cluster, period_millis, period_start, record, repository};
+use super::{Error, cataloguer, own_cluster, period_millis, period_start, record, repository};
 use crate::core::admin::Admin;
 use crate::core::background::shards::{has_shards, soon};
 use crate::core::directory::TableEntry;
@@ -85,7 +85,39 @@ pub(crate) async fn find(admin: &Admin, arn: &BackupArn) -> Result<Option<Backup
             "several copies of a cluster have a backup with this ARN: choose one with `minidynamo restore --from-cluster`".to_owned(),
         ));
     }
-    Ok(foreign.pop())
+    match (foreign.pop(), arn.cluster) {
+        (None, Some(cluster)) => find_left_behind(admin, arn, cluster).await,
+        (found, _) => Ok(found),
+    }
+}
+
+/// A backup that a cluster has made under one of its former ids.
+async fn find_left_behind(
+    admin: &Admin,
+    arn: &BackupArn,
+    cluster: ClusterId,
+) -> Result<Option<Backup>, Error> {
+    let catalogue = cataloguer::readable(admin, cluster).await?;
+    let (Some(catalogue), Some(wanted)) = (catalogue, arn.key) else {
+        return Ok(None);
+    };
+    let is_wanted =
+        |id, info: &Info| info.table.name == arn.table && catalogue.has_left_behind(id, info);
+    for &cluster in &catalogue.former_ids {
+        for &table in catalogue.contents.tables.keys() {
+            let id = ArchiveId {
+                number: wanted.0,
+                table,
+                cluster,
+            };
+            if key(id) == wanted
+                && let Some(found) = read(admin, &repository(admin)?.folder(id), &is_wanted).await?
+            {
+                return Ok(Some(found));
+            }
+        }
+    }
+    Ok(None)
 }
 
 /// `None` if the archive is not wanted, is being written for point-in-time restore, or offers
@@ -151,6 +183,7 @@ async fn nameless(
         gap: None,
         has_subfolders: false,
         scheduled: None,
+        may_be_of_copy: false,
     };
     if !is_wanted(id, &info) {
         return Err(damage.into());

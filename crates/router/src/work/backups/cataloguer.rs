@@ -64,6 +64,17 @@ pub(super) async fn readable(
     }
 }
 
+/// Whether the store has a catalogue that ZooKeeper does not know. Then ZooKeeper has lost data, or
+/// this cluster is a copy of the one that wrote it.
+pub(super) async fn is_unknown(admin: &Admin) -> Result<bool, Error> {
+    let Some(stored) = readable(admin, own_cluster(admin)?).await? else {
+        return Ok(false);
+    };
+    let session = admin.sessions.connected()?;
+    let own = OwnIds::read(&*session.store).await?;
+    Ok(!own.has(&stored))
+}
+
 /// Runs until it is dropped.
 pub(crate) async fn run(admin: &Admin, triggers: &Triggers, zookeeper: &dyn Coordination) {
     if admin.options.backup_store.is_none() || admin.options.level < Level::FORMAT_6 {
@@ -157,7 +168,6 @@ impl Writer<'_> {
         // The store is read first, so that ZooKeeper knows all that this cluster has put there.
         let stored = readable(admin, cluster).await?;
         let folders = repository(admin)?.tables_of(cluster).await?;
-        read::sync(self.zookeeper).await.map_err(unavailable)?;
         let own = OwnIds::read(self.zookeeper).await?;
 
         self.last.take_if(|it| !own.has(it));
@@ -293,6 +303,7 @@ struct OwnIds {
 impl OwnIds {
     /// A damaged record counts as lost data.
     async fn read(zookeeper: &dyn Coordination) -> Result<Self, Error> {
+        read::sync(zookeeper).await.map_err(unavailable)?;
         let znode = zookeeper.get(&Node::Catalogue.path()).await;
         let Some(znode) = znode.map_err(unavailable)? else {
             return Ok(Self::default());

@@ -271,6 +271,7 @@ pub(super) async fn create_folder(
         gap,
         has_subfolders: false,
         scheduled: None,
+        may_be_of_copy: super::cataloguer::is_unknown(admin).await?,
     };
     Ok(own_folder(admin, table.id, id)?.write_info(&info).await?)
 }

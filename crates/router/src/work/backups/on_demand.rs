@@ -21,7 +21,7 @@ use watchdog::tasks::spawn_owned;
 
 use super::catalog::{Backup, State};
 use super::record::{Kind, Named};
-use super::{Error, close, fork, own_cluster, own_folder, record, repository};
+use super::{Error, cataloguer, close, fork, own_cluster, own_folder, record, repository};
 use crate::core::access::clearance::Judged;
 use crate::core::admin::Admin;
 use crate::core::background::backoff::Backoff;
@@ -185,7 +185,7 @@ async fn can_stamp(admin: &Admin, table: &Table) -> Result<bool, Error> {
 async fn fix_time(
     admin: &Admin,
     archives: &[(Table, u64)],
-    label: (&str, Option<Scheduled>),
+    (name, scheduled): (&str, Option<Scheduled>),
     deadline: Instant,
 ) -> Result<Vec<Backup>, Error> {
     // The first `Close` only waits for the shards. An answer must not precede the start of the
@@ -213,36 +213,37 @@ async fn fix_time(
             .await
             .map_err(late)??;
     }
+    let may_be_of_copy = timeout_at(deadline, cataloguer::is_unknown(admin))
+        .await
+        .map_err(late)??;
+    let info = |table: &Table| {
+        let (items, bytes) = size(table);
+        Info {
+            table: Definition::of(table),
+            items,
+            bytes,
+            name: Some(name.to_owned()),
+            time: Some(time),
+            sources: table.shards.iter().map(|shard| shard.number).collect(),
+            gap: None,
+            has_subfolders: false,
+            scheduled,
+            may_be_of_copy,
+        }
+    };
     let mut backups = Vec::new();
     for some in archives.chunks(AT_ONCE) {
         let written = try_join_all(
             some.iter()
-                .map(|(table, id)| write_info(admin, (table, size(table)), *id, label, time)),
+                .map(|(table, id)| write_info(admin, table.id, *id, info(table))),
         );
         backups.extend(timeout_at(deadline, written).await.map_err(late)??);
     }
     Ok(backups)
 }
 
-async fn write_info(
-    admin: &Admin,
-    (table, (items, bytes)): (&Table, (u64, u64)),
-    id: u64,
-    (name, scheduled): (&str, Option<Scheduled>),
-    time: Timestamp,
-) -> Result<Backup, Error> {
-    let folder = own_folder(admin, table.id, id)?;
-    let info = Info {
-        table: Definition::of(table),
-        items,
-        bytes,
-        name: Some(name.to_owned()),
-        time: Some(time),
-        sources: table.shards.iter().map(|shard| shard.number).collect(),
-        gap: None,
-        has_subfolders: false,
-        scheduled,
-    };
+async fn write_info(admin: &Admin, table: TableId, id: u64, info: Info) -> Result<Backup, Error> {
+    let folder = own_folder(admin, table, id)?;
     folder.write_info(&info).await?;
     Ok(Backup {
         id: folder.id,

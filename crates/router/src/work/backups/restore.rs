@@ -10,8 +10,8 @@ use ::dynamodb::time::utc;
 use backup::{Definition, Ending, Folder, Timeline};
 use model::table::default_shape;
 use model::{
-    ArchiveId, Backups, Features, GlobalIndex, Level, LoadFrom, Loading, Table, TableName,
-    TableSettings, TableState, Timestamp, limits,
+    ArchiveId, Backups, ClusterId, Features, GlobalIndex, Level, LoadFrom, Loading, Table,
+    TableName, TableSettings, TableState, Timestamp, limits,
 };
 use tokio::time::{Instant, timeout_at};
 
@@ -48,8 +48,14 @@ pub(crate) struct Point {
 
 impl Point {
     /// Takes the table's definition from the catalogue of its cluster, unless that one is older.
-    pub(crate) async fn take_latest_settings(&mut self, admin: &Admin) -> Result<(), Error> {
-        let Some(catalogue) = cataloguer::readable(admin, self.archive.cluster).await? else {
+    /// `cluster` is the id in the request, which may be newer than that of the archive's folder.
+    pub(crate) async fn take_latest_settings(
+        &mut self,
+        admin: &Admin,
+        cluster: Option<ClusterId>,
+    ) -> Result<(), Error> {
+        let cluster = cluster.unwrap_or(self.archive.cluster);
+        let Some(catalogue) = cataloguer::readable(admin, cluster).await? else {
             return Ok(());
         };
         self.source_nodes = Some(catalogue.nodes);

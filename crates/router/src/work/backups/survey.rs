@@ -6,9 +6,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ::dynamodb::backup::survey::{Cluster, Fork, Page, Request, Standing, Table};
-use backup::catalogue::Catalogue;
-use backup::{Definition, Info, Repository, stamps};
+use ::dynamodb::Region;
+use ::dynamodb::backup::survey::{Cluster, Page, Request, Standing, Table};
+use backup::catalogue::{Author, Catalogue};
+use backup::{Info, Repository};
 use futures::future::try_join_all;
 use model::{ArchiveId, CollectTree as _, TableId, TableState};
 use tokio::time::Instant;
@@ -28,6 +29,14 @@ struct Survey<'a> {
     request: Request,
     backup_name: Option<&'a str>,
     catalogue: Option<Arc<Catalogue>>,
+}
+
+/// What a table's folder offers.
+struct Found {
+    /// See [`Table::backups`].
+    backups: Vec<Backup>,
+    /// A newer backup, which a copy of the cluster may have made.
+    doubtful: Option<Backup>,
 }
 
 /// The next page. It ends soon after `until`, also if it is not full. The caller checks the rights.
@@ -88,13 +97,17 @@ impl Survey<'_> {
                 .count();
         }
         for id in self.repository.clusters().await? {
-            if let Some(other) = cataloguer::readable(self.admin, id).await?
-                && other.former_ids.contains(&self.request.cluster)
-            {
-                cluster.forks.push(Fork {
-                    id,
-                    catalogue_millis: other.written_millis,
-                });
+            match cataloguer::stored(self.admin, id).await {
+                Ok(Some(other)) if other.former_ids.contains(&self.request.cluster) => {
+                    cluster.forks.push(id);
+                }
+                Ok(_) => {}
+                Err(Error::Archive(error)) if error.is_damage() => {
+                    cluster
+                        .unreadable
+                        .extend((id != self.request.cluster).then_some(id));
+                }
+                Err(error) => return Err(error),
             }
         }
         Ok(cluster)
@@ -124,7 +137,7 @@ impl Survey<'_> {
             trouble: None,
             triggers: Vec::new(),
         };
-        let listed = self.add_catalogued(&mut table);
+        self.add_catalogued(&mut table);
         let existing = self.admin.directory.snapshot().by_id(id).cloned();
         if self.request.cluster == own_cluster(self.admin)?
             && let Some(existing) = existing
@@ -139,7 +152,7 @@ impl Survey<'_> {
         if table.standing == Standing::Deleted && !self.request.with_deleted {
             return Ok(Some(table));
         }
-        match self.add_stored(&mut table, listed).await {
+        match self.add_stored(&mut table).await {
             // With the deleted tables, the caller wants a complete list.
             Err(Error::Archive(error)) if !self.request.with_deleted => {
                 table.name.get_or_insert_with(|| id.to_string());
@@ -151,33 +164,78 @@ impl Survey<'_> {
     }
 
     /// Fills in what the table's folder has.
-    async fn add_stored(
-        &self,
-        table: &mut Table<Backup>,
-        listed: Option<&Definition>,
-    ) -> Result<(), Error> {
+    async fn add_stored(&self, table: &mut Table<Backup>) -> Result<(), Error> {
         let id = table.id;
         let folder = (self.request.cluster, id);
         let archives = self.repository.archives_from(folder, 0, usize::MAX).await?;
         if table.standing == Standing::Unlisted
-            && archives
-                .last()
-                .is_some_and(|it| self.precedes_catalogue(*it))
+            && let (Some(catalogue), Some(newest)) = (&self.catalogue, archives.last())
+            && catalogue.would_know(*newest)
         {
             table.standing = Standing::Deleted;
             if !self.request.with_deleted {
                 return Ok(());
             }
         }
-        table.backups = self.backups(id, archives, listed).await?;
+        let Found { backups, doubtful } = self.backups(id, archives).await?;
+        table.backups = backups;
         let newest_name = table
             .backups
             .last()
             .map(|it| it.info.table.name.to_string());
         table.name = table.name.take().or(newest_name);
+        table.trouble = self.damage(&table.backups).await?.map(|it| it.to_string());
+        // A backup adds little to a history that goes on.
+        if let Some(doubtful) = doubtful.filter(|_| !table.backups.iter().any(is_running_history)) {
+            // With its own name, a copy's table would replace the listed one.
+            table.name.get_or_insert_with(|| id.to_string());
+            table.trouble.get_or_insert_with(|| doubt(&doubtful));
+        }
+        let is_usable = |it: &Backup| is_available(it) || matches!(it.state, State::Continuous(_));
+        if !self.request.with_deleted && !table.backups.iter().any(is_usable) {
+            self.add_left_behind(table).await?;
+        }
         let scheduled = table.backups.iter().filter_map(|it| it.info.scheduled);
         table.slot_millis = scheduled.map(|it| it.slot_millis).next_back();
-        table.trouble = self.damage(&table.backups).await?.map(|it| it.to_string());
+        Ok(())
+    }
+
+    /// Adds the table's newest backup under the ids that the cluster has left to its copies.
+    async fn add_left_behind(&self, table: &mut Table<Backup>) -> Result<(), Error> {
+        let Some(catalogue) = &self.catalogue else {
+            return Ok(());
+        };
+        for &cluster in catalogue.former_ids.iter().rev() {
+            let archives = self
+                .repository
+                .archives_from((cluster, table.id), 0, usize::MAX);
+            let (histories, backups): (Vec<_>, Vec<_>) = archives
+                .await?
+                .into_iter()
+                .partition(|it| record::is_continuous(it.number));
+            // Only a stamp shows whose an archive is, and a history has none.
+            let mut may_have_newer = !histories.is_empty();
+            let mut found = None;
+            for id in backups.into_iter().rev() {
+                match catalog::read(self.admin, &self.repository.folder(id), &|_, _| true).await? {
+                    Some(it) if is_available(&it) && catalogue.has_left_behind(id, &it.info) => {
+                        found = Some(it);
+                        break;
+                    }
+                    Some(it) => may_have_newer |= catalogue.author(id, &it.info) != Author::Copy,
+                    None => {}
+                }
+            }
+            if may_have_newer {
+                table.trouble.get_or_insert_with(|| {
+                    format!("it may be under the cluster's former id {cluster}: see `minidynamo backup list`")
+                });
+            }
+            if let Some(backup) = found {
+                table.backups.insert(0, backup);
+                break;
+            }
+        }
         Ok(())
     }
 
@@ -205,13 +263,17 @@ impl Survey<'_> {
         Ok(None)
     }
 
-    /// Fills in what the catalogue says. Returns the table's definition, if it has that.
-    fn add_catalogued(&self, table: &mut Table<Backup>) -> Option<&Definition> {
-        let contents = &self.catalogue.as_ref()?.contents;
+    /// Fills in what the catalogue says.
+    fn add_catalogued(&self, table: &mut Table<Backup>) {
+        let Some(contents) = self.catalogue.as_ref().map(|it| &it.contents) else {
+            return;
+        };
         if contents.deleted.contains(&table.id) {
             table.standing = Standing::Deleted;
         }
-        let listed = contents.tables.get(&table.id)?;
+        let Some(listed) = contents.tables.get(&table.id) else {
+            return;
+        };
         table.name = Some(listed.value.name.to_string());
         table.standing = if listed.is_lost {
             Standing::Lost
@@ -229,38 +291,39 @@ impl Survey<'_> {
                 table.triggers.push(settings);
             }
         }
-        Some(&listed.value)
     }
 
-    /// Whether the catalogue would list the table of this archive, if it had still existed.
-    fn precedes_catalogue(&self, archive: ArchiveId) -> bool {
-        let begun = archive.number.saturating_add(backup::IDLE_MILLIS);
-        self.catalogue.as_ref().is_some_and(|it| {
-            begun < it.written_millis && !it.contents.uncertain.contains(&archive.table)
-        })
+    fn author(&self, id: ArchiveId, info: &Info) -> Author {
+        match self.catalogue.as_ref().map(|it| it.author(id, info)) {
+            // Such a caller chooses backups by their name.
+            Some(Author::Unknown) if self.request.with_deleted => Author::Cluster,
+            author => author.unwrap_or(Author::Cluster),
+        }
     }
 
-    /// See [`Table::backups`].
-    async fn backups(
-        &self,
-        table: TableId,
-        archives: Vec<ArchiveId>,
-        listed: Option<&Definition>,
-    ) -> Result<Vec<Backup>, Error> {
+    async fn backups(&self, table: TableId, archives: Vec<ArchiveId>) -> Result<Found, Error> {
         let (histories, mut older): (Vec<_>, Vec<_>) = archives
             .into_iter()
             .partition(|it| record::is_continuous(it.number));
         let mut found = Vec::new();
+        let mut doubtful = None;
         for id in histories {
-            found.extend(
-                catalog::read(self.admin, &self.repository.folder(id), &|_, _| true).await?,
-            );
+            let folder = self.repository.folder(id);
+            let Some(history) = catalog::read(self.admin, &folder, &|_, _| true).await? else {
+                continue;
+            };
+            // A catalogue knows only the histories that go on.
+            match is_running_history(&history).then(|| self.author(id, &history.info)) {
+                None | Some(Author::Cluster) => found.push(history),
+                Some(Author::Unknown) => doubtful = Some(history),
+                Some(Author::Copy) => {}
+            }
         }
         let mut is_newest = true;
         let mut has_failure = false;
         while let Some(id) = older.pop() {
             let is_wanted = |id, info: &Info| {
-                !is_of_copy(listed, id, info, self.precedes_catalogue(id))
+                self.author(id, info) != Author::Copy
                     && (is_newest || self.has_name(info.name.as_deref()))
             };
             let backup =
@@ -270,8 +333,12 @@ impl Survey<'_> {
                     Err(Error::Archive(error)) if error.is_damage() => continue,
                     Err(error) => return Err(error),
                 };
+            if self.author(id, &backup.info) == Author::Unknown {
+                doubtful = doubtful.or(Some(backup).filter(is_available));
+                continue;
+            }
             let has_name = self.has_name(backup.info.name.as_deref());
-            if has_name && matches!(backup.state, State::Available { .. }) {
+            if has_name && is_available(&backup) {
                 found.push(backup);
                 break;
             }
@@ -286,7 +353,10 @@ impl Survey<'_> {
             }
         }
         found.sort_by_key(|it| it.id);
-        Ok(found)
+        Ok(Found {
+            backups: found,
+            doubtful,
+        })
     }
 
     fn has_name(&self, name: Option<&str>) -> bool {
@@ -313,18 +383,17 @@ impl Survey<'_> {
     }
 }
 
-/// Whether the catalogue shows that a copy of the cluster has made a backup. It can't know of the
-/// backups that began after it was written.
-fn is_of_copy(
-    listed: Option<&Definition>,
-    id: ArchiveId,
-    info: &Info,
-    precedes_catalogue: bool,
-) -> bool {
-    listed.is_some_and(|table| {
-        let recorded = &info.table.features;
-        let may_follow =
-            !precedes_catalogue && stamps::may_follow(&table.features, id.number, recorded);
-        !may_follow && stamps::is_foreign(&table.features, id.number, recorded)
-    })
+fn is_available(backup: &Backup) -> bool {
+    matches!(backup.state, State::Available { .. })
+}
+
+fn is_running_history(backup: &Backup) -> bool {
+    matches!(&backup.state, State::Continuous(it) if it.end.is_none())
+}
+
+fn doubt(backup: &Backup) -> String {
+    let arn = ::dynamodb::backup::arn(&backup.info.table.name, backup.id, Region::default());
+    format!(
+        "a copy of the cluster may have made the backup {arn}: if there was none, restore that with --backup"
+    )
 }

@@ -21,6 +21,8 @@ pub struct Refusing {
     refused: AtomicUsize,
     /// A part of the paths that it does not write.
     unwritable: Mutex<Option<&'static str>>,
+    /// A part of the paths that it does not read.
+    pub unreadable: Mutex<Option<String>>,
     /// How often an `archive.json` was read.
     pub read_archives: AtomicUsize,
 }
@@ -43,6 +45,7 @@ impl Refusing {
             allowed: usize::MAX.into(),
             refused: 0.into(),
             unwritable: Mutex::default(),
+            unreadable: Mutex::default(),
             read_archives: 0.into(),
         })
     }
@@ -100,6 +103,10 @@ impl Store for Refusing {
 
     async fn get(&self, path: &str, range: Range<u64>) -> Result<Option<Bytes>, StoreError> {
         self.admit()?;
+        let unreadable = self.unreadable.lock().clone();
+        if unreadable.is_some_and(|part| path.contains(&part)) {
+            return Err(StoreError("its disk fails".to_owned()));
+        }
         self.read_archives
             .fetch_add(path.ends_with("archive.json").into(), Ordering::SeqCst);
         self.files.get(path, range).await

@@ -1,41 +1,28 @@
 //! What `--everything` says before it starts.
 
-use dynamodb::backup::survey::Standing;
+use dynamodb::backup::survey::{Cluster, Standing};
 
 use super::Missing;
 use crate::commands::backup::catalog::Status;
-use crate::commands::restore::choice::{LAST_HOUR_MILLIS, unusable};
+use crate::commands::restore::choice::unusable;
 use crate::commands::restore::plan::{Action, Plan, Step};
 use crate::commands::restore::survey::Survey;
 use crate::failure::Failure;
 use crate::moment;
 use crate::output::units::count;
 
-/// If a cluster and its clone share a store, either may keep the id. An id whose backups have ended
-/// long before the other's is probably not the one that the operator means.
-pub(super) fn refuse_newer_copy(
-    survey: &Survey,
-    plan: &Plan<'_>,
-    cluster: &str,
-) -> Result<(), Failure> {
-    let last = plan
-        .last_millis
-        .max(survey.cluster.catalogue_millis.unwrap_or_default());
-    let newest = survey
-        .cluster
-        .forks
-        .iter()
-        .max_by_key(|it| it.catalogue_millis);
-    match newest.filter(|it| it.catalogue_millis.saturating_sub(last) > LAST_HOUR_MILLIS) {
-        None => Ok(()),
-        Some(fork) => Err(Failure::usage(format!(
-            "the backups of {cluster} end at {}, and a copy of that cluster still ran as {} at {}: \
-             if that was the original, give its id, or else add --ignore-copies",
-            moment::format(last),
-            fork.id,
-            moment::format(fork.catalogue_millis),
-        ))),
+/// If a cluster and its clone share a store, either may keep the id. Only the operator knows which
+/// one was the original.
+pub(super) fn refuse_shared_id(cluster: &Cluster, id: &str) -> Result<(), Failure> {
+    if cluster.forks.is_empty() {
+        return Ok(());
     }
+    let others: Vec<_> = cluster.forks.iter().map(ToString::to_string).collect();
+    Err(Failure::usage(format!(
+        "a cluster and its copy both had the id {id}, until one took the id {}: compare them with `backup list`, \
+         and give the original's id, with --ignore-copies if that is {id}",
+        others.join(" or ")
+    )))
 }
 
 /// The plan, for the operator to confirm.
@@ -64,8 +51,11 @@ pub(super) fn lines(survey: &Survey, plan: &Plan<'_>) -> Vec<String> {
     if cluster.catalogue_millis.is_none() {
         lines.push("warning: the store has no catalogue of that cluster, so its triggers and its tables without backups are unknown, and a table that was deleted after its last scheduled backup may return".to_owned());
     }
-    for fork in &cluster.forks {
-        lines.push(format!("warning: a copy of that cluster went on as {}: make sure that you restore the original", fork.id));
+    for id in &cluster.forks {
+        lines.push(format!("warning: a copy of that cluster went on as {id}: make sure that you restore the original"));
+    }
+    for id in &cluster.unreadable {
+        lines.push(format!("warning: the catalogue of cluster {id} is damaged: if that was a copy of this one, make sure that you restore the original"));
     }
     for id in &cluster.former_ids {
         lines.push(format!(
@@ -161,4 +151,22 @@ pub(super) fn unknowns(
         );
     }
     unknowns
+}
+
+#[cfg(test)]
+mod tests {
+    use model::ClusterId;
+
+    use super::*;
+
+    #[test]
+    fn an_id_that_two_clusters_had_is_refused() {
+        let mut cluster = Cluster::default();
+        cluster.former_ids.push(ClusterId(1));
+        assert!(refuse_shared_id(&cluster, "asked").is_ok());
+        let id = ClusterId(2);
+        cluster.forks.push(id);
+        let message = refuse_shared_id(&cluster, "asked").unwrap_err().message;
+        assert!(message.contains(&id.to_string()) && message.contains("--ignore-copies"));
+    }
 }

@@ -49,8 +49,18 @@ impl Site {
         found.unwrap()
     }
 
-    async fn survey(&self, mut request: Value) -> Vec<Value> {
-        request["ClusterId"] = json!(self.backup.cluster);
+    /// Another cluster on the same store, which asks about this one.
+    async fn with_new_cluster(&self) -> Self {
+        let store = self.store.another_mount();
+        Self {
+            things: Things::on_store(&store, |_| {}).await,
+            store,
+            backup: self.backup,
+        }
+    }
+
+    async fn survey(&self, request: Value) -> Vec<Value> {
+        let mut request = merged(json!({"ClusterId": self.backup.cluster}), &request);
         let mut tables = Vec::new();
         loop {
             let list = json!({"TableName": null, "Survey": request});
@@ -85,8 +95,8 @@ impl Site {
         let mut id = Value::Null;
         eventually("the cluster has a new id", async || {
             id = self.things.call("ListBackups", list.clone()).await["Survey"]["Cluster"]["Forks"]
-                [0]["Id"]
-                .clone();
+                [0]
+            .clone();
             id.is_string()
         })
         .await;
@@ -205,4 +215,99 @@ async fn a_late_catalogue_is_replaced_and_a_clones_is_left_alone() {
         .unwrap();
     assert_eq!(own.unwrap().contents.tables.len(), 1);
     assert_eq!(site.until(|_| true).await, other);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_that_has_left_its_id_is_restored_from_its_old_backup_with_its_own_settings() {
+    let site = Site::start(|_| {}).await;
+    let mut clones = site.until(|_| true).await;
+    let protect = json!({"DeletionProtectionEnabled": true});
+    site.things.call("UpdateTable", protect).await;
+    let own = site.until(|it| it.contents != clones.contents).await;
+    clones.id = "unknown".to_owned();
+    clones.number = own.number + 1000;
+    repository(&site.store)
+        .write_catalogue(site.backup.cluster, clones)
+        .await
+        .unwrap();
+    let cluster = site.until_forked().await;
+
+    let new = site.with_new_cluster().await;
+    let offered = &new.survey(json!({"ClusterId": cluster})).await[0]["Backups"][0];
+    assert_eq!(offered["ArchivePath"], site.backup.to_string());
+    let restore = json!({
+        "BackupArn": offered["BackupArn"],
+        "ClusterId": cluster,
+        "RestoreSettings": "ALL",
+    });
+    assert_eq!(new.things.restored(restore, "again").await.len(), 1);
+    let describe = json!({"TableName": "again"});
+    let table = &new.things.call("DescribeTable", describe).await["Table"];
+    assert_eq!(table["DeletionProtectionEnabled"], true);
+
+    let trouble = async || new.survey(json!({"ClusterId": cluster})).await[0]["Trouble"].take();
+    assert_eq!(trouble().await, Value::Null);
+    let newer = ArchiveId {
+        number: site.backup.number + 2,
+        ..site.backup
+    };
+    site.copy_backup(newer).await;
+    site.store
+        .write(&format!("{newer}/archive.json"), "{")
+        .await;
+    assert!(trouble().await.to_string().contains("former id"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_from_a_cluster_that_does_not_know_the_catalogue_is_doubtful_until_that_lists_it()
+{
+    let site = Site::start(|_| {}).await;
+    site.store.refuse(Some("catalogue"));
+    let session = site.things.cluster.store.session();
+    let path = Node::Catalogue.path();
+    session.delete(&path, ANY_VERSION).await.unwrap();
+    let backup = site.things.begin_backup().await;
+    site.things.until_available(&backup).await;
+
+    let new = site.with_new_cluster().await;
+    let table = new.survey(json!({})).await.remove(0);
+    assert_eq!(table["Backups"][0]["ArchivePath"], site.backup.to_string());
+    let trouble = table["Trouble"].as_str().unwrap();
+    assert!(trouble.starts_with("a copy of the cluster"), "{trouble}");
+
+    site.store.refuse(None);
+    eventually("the backup is offered", async || {
+        let table = new.survey(json!({})).await.remove(0);
+        table["Trouble"].is_null() && table["Backups"][0]["ArchivePath"] != site.backup.to_string()
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_survey_names_what_it_cannot_read_and_goes_on() {
+    let site = Site::start(|_| {}).await;
+    site.store.refuse(Some("catalogue"));
+    let new = site.with_new_cluster().await;
+    let [damaged, unreadable] = [1, 2].map(|table| ArchiveId {
+        table: TableId(table),
+        ..site.backup
+    });
+    site.copy_backup(damaged).await;
+    site.copy_backup(unreadable).await;
+    let catalogue = format!("{}/catalogue.json", site.backup.cluster);
+    site.store.write(&catalogue, "{").await;
+    site.store
+        .write(&format!("{damaged}/archive.json"), "{")
+        .await;
+    *new.store.unreadable.lock() = Some(unreadable.to_string());
+
+    let list = json!({"TableName": null, "Survey": {"ClusterId": site.backup.cluster}});
+    let cluster = &new.things.call("ListBackups", list).await["Survey"]["Cluster"];
+    assert!(cluster["Damage"].is_string(), "{cluster}");
+    let tables = new.survey(json!({})).await;
+    let trouble = |index: usize| tables[index]["Trouble"].to_string();
+    assert!(trouble(0).contains("archive.json"), "{tables:?}");
+    assert!(trouble(1).contains("its disk fails"), "{tables:?}");
+    assert_eq!(trouble(2), "null");
+    assert_eq!(tables[2]["Backups"][0]["BackupStatus"], "AVAILABLE");
 }
