@@ -229,3 +229,62 @@ impl fmt::Debug for IndexWrite {
         write!(f, "{position}: {:?} = {bytes} B", self.key)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Of the changes 1 to 10, those that may go once they are the oldest. All are from the time 100.
+    fn removable(progress: &Progress, keep_from_millis: u64, max_bytes: u64) -> Vec<u64> {
+        let can_go = |&position: &u64| {
+            let progress = Progress {
+                trimmed: position - 1,
+                last: 10,
+                bytes: 50,
+                oldest_millis: 100,
+                ..progress.clone()
+            };
+            progress.can_trim(keep_from_millis, max_bytes)
+        };
+        (1..=11).filter(can_go).collect()
+    }
+
+    #[test]
+    fn a_stream_keeps_exactly_its_own_changes_for_their_time_and_within_its_space() {
+        let all = Vec::from_iter(1..=10);
+        for (last, expected) in [(None, vec![1, 2, 3]), (Some(8), vec![1, 2, 3, 9, 10])] {
+            let progress = Progress {
+                streams: vec![StreamRange {
+                    id: 1,
+                    after: 3,
+                    last,
+                }],
+                ..Progress::default()
+            };
+            assert_eq!(removable(&progress, 100, 50), expected);
+            assert_eq!(removable(&progress, 101, 50), all);
+            assert_eq!(removable(&progress, 100, 49), all);
+        }
+    }
+
+    #[test]
+    fn a_feed_keeps_what_it_lacks_until_it_is_abandoned() {
+        for (fault, removed) in [
+            (None, 4),
+            (Some(IndexFault::Differs), 4),
+            (Some(IndexFault::Abandoned), 10),
+        ] {
+            let progress = Progress {
+                feeds: vec![Feed {
+                    table: TableId(1),
+                    settled: 4,
+                    backfill: Backfill::Logged(0),
+                    compared_millis: 0,
+                    fault,
+                }],
+                ..Progress::default()
+            };
+            assert_eq!(removable(&progress, 0, 50), Vec::from_iter(1..=removed));
+        }
+    }
+}
