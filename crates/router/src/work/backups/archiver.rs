@@ -109,8 +109,10 @@ async fn attempt(
         return record::remove_archive(admin, table, archive.id).await;
     }
     let timeline = admin.shared.archive_lists.in_turn(Timeline::read(&folder));
-    let resolved = timeline.await?.resolved();
-    let after_millis = resolved.map_or(archive.id, Timestamp::ended_millis);
+    let after_millis = match timeline.await?.window(0) {
+        Some(window) => *window.end(),
+        None => gap_start(&folder).await?,
+    };
     // A cause may last a while, and each attempt leaves an archive.
     tokio::time::sleep_until(began + admin.options.timing.backups.busy_round_every).await;
     continuous::replace(
@@ -123,6 +125,16 @@ async fn attempt(
         },
     )
     .await
+}
+
+/// A history that breaks before it offers a time continues the gap of the one before it.
+async fn gap_start(folder: &Folder) -> Result<u64, Error> {
+    let info = match folder.info().await {
+        Err(error) if error.is_damage() => None,
+        info => info?,
+    };
+    let gap = info.and_then(|it| it.gap);
+    Ok(gap.map_or(folder.id.number, |it| it.after_millis))
 }
 
 impl<'a> Archiver<'a> {

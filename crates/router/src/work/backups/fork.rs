@@ -22,7 +22,7 @@ use tracing::warn;
 use super::close::{self, Answers};
 use super::{Error, own_cluster, record, repository};
 use crate::core::admin::Admin;
-use crate::core::background::shards::soon;
+use crate::core::background::shards::{current, soon};
 use crate::core::directory::{read, unavailable};
 
 /// A check also covers this many earlier numbers, because a file may arrive late.
@@ -235,16 +235,31 @@ pub(super) async fn left_behind(
     }
     let is_elsewhere = |cluster, table| cluster != id.cluster && table == id.table;
     let others = repository(admin)?.archives(is_elsewhere).await?;
-    match others.into_iter().find(|it| it.number == id.number) {
-        Some(ArchiveId { cluster, .. }) if ids.contains(&cluster) => Ok(Some(cluster)),
-        Some(ArchiveId { cluster, .. }) => {
-            take_id(admin, id.cluster, cluster).await?;
-            Err(Error::Delayed(format!(
-                "its archive is in the folder {cluster}"
-            )))
+    for other in others.into_iter().filter(|it| it.number == id.number) {
+        if is_of_copy(admin, other).await? {
+            continue;
         }
-        None => Ok(None),
+        let cluster = other.cluster;
+        if ids.contains(&cluster) {
+            return Ok(Some(cluster));
+        }
+        take_id(admin, id.cluster, cluster).await?;
+        return Err(Error::Delayed(format!(
+            "its archive is in the folder {cluster}"
+        )));
     }
+    Ok(None)
+}
+
+/// Whether a copy of the cluster has made this backup. With a schedule, both choose the same numbers.
+async fn is_of_copy(admin: &Admin, id: ArchiveId) -> Result<bool, Error> {
+    let info = match repository(admin)?.folder(id).info().await {
+        Err(error) if error.is_damage() => None,
+        info => info?,
+    };
+    let table = current(admin, id.table)?;
+    let features = &table.value.features;
+    Ok(info.is_some_and(|it| stamps::is_foreign(features, id.number, &it.table.features)))
 }
 
 /// Replaces the cluster's id in the backup store, unless another router has done that.

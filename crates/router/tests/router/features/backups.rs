@@ -374,6 +374,31 @@ async fn writes_go_on_without_the_store_and_an_archive_that_breaks_is_followed_b
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_history_that_breaks_before_its_first_copy_continues_the_gap() {
+    let (things, store) = Things::with_store(|tuning| tuning.change_log_bytes = 1).await;
+    things
+        .change_index("", json!({"Delete": {"IndexName": "by-g"}}))
+        .await;
+    things.set_recovery(true).await;
+    things.next_moment().await;
+    store.refuse(Some("copies"));
+    let repository = large::repository(&store);
+    let mut gaps = Vec::new();
+    let mut count = 0;
+    eventually("two histories have followed a broken one", async || {
+        count += 1;
+        things.put(&format!("l={count} p=a s=a")).await;
+        gaps.clear();
+        for id in repository.archives(|_, _| true).await.unwrap() {
+            gaps.extend(repository.folder(id).required_info().await.unwrap().gap);
+        }
+        gaps.len() > 1
+    })
+    .await;
+    assert_eq!(gaps[0].after_millis, gaps[1].after_millis);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_table_that_zookeeper_has_lost_keeps_its_archive() {
     let (things, _store) = Things::with_store(|_| {}).await;
     things.set_recovery(true).await;

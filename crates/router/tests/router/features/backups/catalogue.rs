@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use backup::catalogue::Catalogue;
+use coordination::records::Record as _;
 use model::{ArchiveId, ClusterId, TableId};
 
 use super::large::repository;
@@ -89,6 +90,20 @@ impl Site {
         }
     }
 
+    /// Adds a backup with this number to the cluster's first folder, as a clone would.
+    async fn add_clones_backup(&self, number: u64) {
+        let foreign = ArchiveId {
+            number,
+            ..self.backup
+        };
+        self.copy_backup(foreign).await;
+        let folder = repository(&self.store).folder(foreign);
+        let mut info = folder.required_info().await.unwrap();
+        info.table.features.sections.clear();
+        backup::stamps::add(&mut info.table.features, number, 7);
+        folder.write_info(&info).await.unwrap();
+    }
+
     /// Waits until the cluster has a catalogue under a new id.
     async fn until_forked(&self) -> ClusterId {
         let list = json!({"TableName": null, "Survey": {"ClusterId": self.backup.cluster}});
@@ -158,17 +173,7 @@ async fn a_survey_reads_a_deleted_table_at_most_once() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_clones_backup_is_not_offered_and_makes_the_cluster_take_a_new_id() {
     let site = Site::start(|_| {}).await;
-    let foreign = ArchiveId {
-        number: site.backup.number + 2,
-        ..site.backup
-    };
-    site.copy_backup(foreign).await;
-    let folder = repository(&site.store).folder(foreign);
-    let mut info = folder.required_info().await.unwrap();
-    info.table.features.sections.clear();
-    backup::stamps::add(&mut info.table.features, foreign.number, 7);
-    folder.write_info(&info).await.unwrap();
-
+    site.add_clones_backup(site.backup.number + 2).await;
     let own = site.things.begin_backup().await;
     site.things.until_available(&own).await;
     let cluster = site.until_forked().await;
@@ -310,4 +315,34 @@ async fn a_survey_names_what_it_cannot_read_and_goes_on() {
     assert!(trouble(1).contains("its disk fails"), "{tables:?}");
     assert_eq!(trouble(2), "null");
     assert_eq!(tables[2]["Backups"][0]["BackupStatus"], "AVAILABLE");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_clones_backup_with_the_same_number_does_not_end_a_new_one() {
+    let site = Site::start(|_| {}).await;
+    site.add_clones_backup(site.backup.number + 2).await;
+    let things = &site.things;
+    things.until_available(&things.begin_backup().await).await;
+    site.until_forked().await;
+
+    // After a scheduled backup, the version is ahead of the clock, and fixes the next number.
+    let version = (now_millis() + 600_000).next_multiple_of(1000);
+    let session = things.cluster.store.session();
+    eventually("the version is set", async || {
+        let found = registry::find_table(&*session, &TABLE.parse().unwrap()).await;
+        let mut table = found.unwrap().unwrap();
+        let is_idle = table.value.features.backups.archives.is_empty();
+        table.value.features.version = version;
+        let path = Node::Table(table.value.id).path();
+        is_idle
+            && session
+                .set(&path, table.value.encode(), table.version)
+                .await
+                .is_ok()
+    })
+    .await;
+    site.add_clones_backup(version + 1).await;
+    let backup = things.begin_backup().await;
+    assert!(backup.to_string().contains(&(version + 1).to_string()));
+    things.until_available(&backup).await;
 }
