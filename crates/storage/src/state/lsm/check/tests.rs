@@ -101,6 +101,32 @@ fn a_bit_anywhere_in_a_table_costs_at_most_its_block_until_a_drop_ends_the_hole(
     assert!(outcomes.iter().all(|it| *it > 5), "{outcomes:?}");
 }
 
+/// Single deletions would leave the damage, which may fail reads again.
+#[test]
+fn the_removal_of_a_few_keys_ends_their_damage_also_while_the_block_can_be_read() {
+    for merges_first in [false, true] {
+        let (dir, path) = prepare();
+        flip(&path, 10);
+        let options = LsmOptions {
+            least_drop_bytes: 1 << 20,
+            ..stepped()
+        };
+        let store = LsmStore::stepped(dir.path(), &options).unwrap();
+        let holes = store.check_files(&everything()).unwrap().remove(0).holes;
+        let lost = unreadable(&store);
+        if merges_first {
+            (0..3).for_each(|_| store.write_table(put(vec![99], "later")));
+            store.settle();
+        }
+        flip(&path, 10);
+        store.drop_ranges(&holes).unwrap();
+        flip(&path, 10);
+        assert_eq!(store.soundness().hole_in(&everything()), None);
+        assert!(!lost.is_empty() && lost.iter().all(|it| store.get(&[*it]).unwrap().is_none()));
+        assert!(store.view().scan(&everything()).all(|it| it.is_ok()));
+    }
+}
+
 #[test]
 fn a_failed_read_or_the_slow_pass_finds_damage() {
     for seconds in [0, 1] {
