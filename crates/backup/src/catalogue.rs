@@ -150,6 +150,14 @@ impl Catalogue {
             })
     }
 
+    /// Under a former id, that shows a copy's backup: the cluster has begun none there since it left.
+    pub fn lacks_stamp(&self, id: ArchiveId, info: &Info) -> bool {
+        let table = self.contents.tables.get(&id.table);
+        table.is_some_and(|it| {
+            stamps::is_foreign(&it.value.features, id.number, &info.table.features)
+        })
+    }
+
     /// Whether it was written so long after an archive began that it must know of the archive.
     pub fn would_know(&self, archive: ArchiveId) -> bool {
         archive.number.saturating_add(IDLE_MILLIS) < self.written_millis

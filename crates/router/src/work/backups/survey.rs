@@ -222,7 +222,7 @@ impl Survey<'_> {
                         found = Some(it);
                         break;
                     }
-                    Some(it) => may_have_newer |= catalogue.author(id, &it.info) != Author::Copy,
+                    Some(it) => may_have_newer |= !catalogue.lacks_stamp(id, &it.info),
                     None => {}
                 }
             }

@@ -251,6 +251,7 @@ async fn a_cluster_that_has_left_its_id_is_restored_from_its_old_backup_with_its
     assert_eq!(table["DeletionProtectionEnabled"], true);
 
     let trouble = async || new.survey(json!({"ClusterId": cluster})).await[0]["Trouble"].take();
+    site.add_clones_backup(now_millis() | 1).await;
     assert_eq!(trouble().await, Value::Null);
     let newer = ArchiveId {
         number: site.backup.number + 2,
