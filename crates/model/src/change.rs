@@ -251,7 +251,7 @@ mod tests {
 
     #[test]
     fn a_stream_keeps_exactly_its_own_changes_for_their_time_and_within_its_space() {
-        let all = Vec::from_iter(1..=10);
+        let all: Vec<_> = (1..=10).collect();
         for (last, expected) in [(None, vec![1, 2, 3]), (Some(8), vec![1, 2, 3, 9, 10])] {
             let progress = Progress {
                 streams: vec![StreamRange {
@@ -284,7 +284,8 @@ mod tests {
                 }],
                 ..Progress::default()
             };
-            assert_eq!(removable(&progress, 0, 50), Vec::from_iter(1..=removed));
+            let expected: Vec<_> = (1..=removed).collect();
+            assert_eq!(removable(&progress, 0, 50), expected);
         }
     }
 }
