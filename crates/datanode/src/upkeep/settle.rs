@@ -454,6 +454,29 @@ mod tests {
     }
 
     #[test]
+    fn each_consumer_gets_its_space_also_in_a_shortage() {
+        const SHARE: u64 = 100 * MIB;
+        const LOGGED: u64 = 50 * MIB;
+        let index = |throttles| Demand::Backlog {
+            bytes: 60 * MIB,
+            throttles,
+        };
+        // The consumers, and the limit in MiB with space and without.
+        for (consumers, usual, short) in [
+            (vec![Demand::Age], 100, u64::MAX / MIB),
+            (vec![Demand::Margin], 100, 16),
+            (vec![index(true)], 132, 136),
+            (vec![index(true), Demand::Age], 120, u64::MAX / MIB),
+            (vec![index(true), index(false)], 100, 82),
+        ] {
+            let demands = Demands(consumers);
+            let in_shortage = Shortage::new(LOGGED).limit_for(&demands, LOGGED, MIB);
+            assert_eq!(demands.limit(SHARE) / MIB, usual);
+            assert_eq!(in_shortage / MIB, short);
+        }
+    }
+
+    #[test]
     fn only_an_available_index_gets_more_than_the_share() {
         for (backlog, has_stream, expected) in [
             (None, false, 1000),
