@@ -45,7 +45,7 @@ pub struct Catalogue {
 /// The tables and triggers of a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Contents {
-    /// Their features have the [stamps](crate::stamps) of their backups.
+    /// Their features have the [stamps] of their backups.
     pub tables: BTreeMap<TableId, Listed<Definition>>,
     /// The deleted tables that still have a folder.
     pub deleted: BTreeSet<TableId>,
