@@ -7,7 +7,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from unittest.mock import patch
 
-from lab import CERTS, OWN_ADDRESS, SERVERS, TABLE, Lab, client, key_in, main, until
+from lab import CERTS, OWN_ADDRESS, SERVERS, SITE, TABLE, Lab, client, key_in, main, until
 from recovery_page import Section
 
 # The ids of the items that were acknowledged, and of those that the trigger's function has received.
@@ -79,10 +79,18 @@ def refuse_a_useless_store(lab: Lab) -> None:
         lab.refuses("can't write to the backup store")
 
 
+def catalogued_tables() -> set[str]:
+    catalogues = [json.loads(file.read_text())["content"] for file in SITE.glob("backups/*/catalogue.json")]
+    return {table["value"]["name"] for it in catalogues for table in it["contents"]["tables"].values()}
+
+
 def await_backup(lab: Lab) -> None:
     # An idle table's changes would wait for a minute, but a restore to the present stores them at once.
     until(lambda: "restored" in lab.db(f"restore {TABLE} --to deleted || true"))
+    until(lambda: "deleted" in catalogued_tables(), "the catalogue has the table")
     lab.db("delete-table deleted --yes")
+    # A deletion does not wait for the catalogue.
+    until(lambda: "deleted" not in catalogued_tables(), "the catalogue has the deletion")
 
 
 def replace_machines(lab: Lab, section: Section) -> list[str]:
