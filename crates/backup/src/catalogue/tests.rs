@@ -163,7 +163,9 @@ fn catalogue_after(backups: &[(u64, u64)], written_millis: u64) -> Catalogue {
 
 #[test]
 fn a_backup_that_the_catalogue_lacks_counts_only_if_its_cluster_knew_the_catalogue() {
-    let (own, later, rival) = ([(10, 1)], [(10, 1), (20, 2)], [(10, 7), (20, 2)]);
+    let own = [(10, 1)];
+    let later = [(10, 1), (20, 2)];
+    let rival = [(10, 7), (20, 2)];
     let long_after = 21 + IDLE_MILLIS;
     for (backups, may_be_of_copy, written_millis, expected) in [
         (&own[..], true, long_after, Author::Cluster),

@@ -71,7 +71,7 @@ pub(super) struct Pacer {
     reads: Reads,
     /// When this node took over the search.
     taken_over: Instant,
-    /// Whether the log has been below half of its share since then.
+    /// Whether this search has seen the log below half of its share.
     was_small: bool,
     has_given_up: bool,
 }
