@@ -1,6 +1,7 @@
 """Decides which figures of bench/overload are valid, and words them."""
 
 from collections.abc import Sequence
+from statistics import median
 from typing import NamedTuple
 
 from .clients import nearest_rank
@@ -32,11 +33,11 @@ def late_seconds(windows: Sequence[Window]) -> float:
     return max(nearest_rank(it.tally.late_seconds or [0], 99) for it in windows)
 
 
-def flaw(capacity: Window, windows: Sequence[Window]) -> str | None:
+def flaw(saturated: Sequence[Window], windows: Sequence[Window]) -> str | None:
     """Says why these windows give no figure, if so."""
-    if set(capacity.tally.outcomes) != {Outcome.ANSWERED}:
+    if any(set(it.tally.outcomes) - {Outcome.ANSWERED} for it in saturated):
         return "requests failed while the capacity was measured"
-    every = [capacity, *windows]
+    every = [*saturated, *windows]
     for window in every:
         if disturbance := window.used.disturbance():
             return disturbance
@@ -54,6 +55,11 @@ def drift(first: float, last: float) -> str | None:
 
 def per_second(windows: Sequence[Window], outcome: Outcome = Outcome.ANSWERED) -> float:
     return sum(it.tally.outcomes[outcome] for it in windows) / sum(it.used.seconds for it in windows)
+
+
+def capacity_of(saturated: Sequence[Window]) -> float:
+    """The median, because a shared host can be slow for a second or two."""
+    return median(per_second([it]) for it in saturated)
 
 
 def rates(windows: Sequence[Window]) -> str:

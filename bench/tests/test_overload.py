@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 from measuring.overload_generator import ATTEMPTS, Generator, Outcome, Tally
-from measuring.overload_report import Window, drift, flaw, recovery
+from measuring.overload_report import Window, capacity_of, drift, flaw, recovery
 from measuring.protocol import Endpoint, Response, parse_response
 from measuring.usage import Used
 
@@ -37,15 +37,15 @@ def test_each_attempt_at_a_silent_server_has_a_new_connection(ca: str | None, mo
 
 @pytest.mark.parametrize("flawed", [window(late=0.2), window(generator=4.9), window(machine=10_000)])
 def test_one_flawed_window_voids_the_figure(flawed: Window) -> None:
-    assert not flaw(window(), [window()])
-    assert flaw(window(), [flawed, window()])
-    assert flaw(flawed, [window()])
+    assert not flaw([window()], [window()])
+    assert flaw([window()], [flawed, window()])
+    assert flaw([window(), flawed], [window()])
 
 
 def test_a_capacity_with_failures_voids_the_figure() -> None:
     capacity = window()
     capacity.tally.outcomes[Outcome.REFUSED] = 1
-    assert flaw(capacity, [])
+    assert flaw([capacity], [])
 
 
 def test_a_capacity_that_does_not_last_voids_the_figure() -> None:
