@@ -1,8 +1,9 @@
 //! Reuse of segments, and the disk space that an idle or lagging group may use.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use storage::disk::SimDisk;
+use storage::disk::{RealDisk, SimDisk};
 use storage::log::{Log, LogOptions, LogStats, Record};
 
 use super::harness::{dir, open, small};
@@ -50,6 +51,31 @@ fn run_busy(log: &mut Log, model: &mut Model, batches: u64, check: impl Fn(&LogS
 fn check_bound(stats: &LogStats) {
     let bound = 3 * stats.live_bytes + 7 * small().segment_bytes;
     assert!(stats.disk_bytes <= bound, "{stats:?}");
+}
+
+#[test]
+fn a_removed_segment_shrinks_on_a_real_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = LogOptions {
+        segment_bytes: 5 << 20,
+        spare_segments: 0,
+        ..small()
+    };
+    let (mut log, _) = Log::open(Arc::new(RealDisk), dir.path(), options).unwrap();
+    let mut files = dir.path().read_dir().unwrap();
+    let path = files.next().unwrap().unwrap().path();
+    let first = std::fs::File::open(&path).unwrap();
+    assert_eq!(first.metadata().unwrap().len(), 5 << 20);
+    let mut busy = Busy { next: 1, keep: 1 };
+    for _ in 0..16 {
+        log.write(&busy.batch(1 << 20)).unwrap();
+    }
+    assert!(!path.exists());
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while first.metadata().unwrap().len() > 1 << 20 {
+        assert!(Instant::now() < deadline, "it does not shrink");
+        std::thread::sleep(Duration::from_millis(2));
+    }
 }
 
 #[test]
