@@ -25,7 +25,7 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime};
 
 /// Minimum time between two marks.
 pub(crate) const RENEWAL: Duration = Duration::from_secs(1);
@@ -82,9 +82,25 @@ pub(super) fn leave(dir: &Path) -> io::Result<()> {
 /// Returns a text that is unique to the file, or `None` if the file system does not provide the
 /// data.
 fn fingerprint(file: &File) -> Option<String> {
-    let found = file.metadata().ok()?;
-    let created = found.created().ok()?.duration_since(UNIX_EPOCH).ok()?;
-    Some(format!("{} {}", found.ino(), created.as_nanos()))
+    let inode = file.metadata().ok()?.ino();
+    Some(format!("{inode} {}", created(file)?.as_nanos()))
+}
+
+/// The time since the Unix epoch. With musl, the standard library does not ask for it.
+#[cfg(target_os = "linux")]
+fn created(file: &File) -> Option<Duration> {
+    use rustix::fs::{AtFlags, StatxFlags, statx};
+
+    let found = statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::BTIME).ok()?;
+    let is_known = found.stx_mask & StatxFlags::BTIME.bits() != 0;
+    let seconds = u64::try_from(found.stx_btime.tv_sec).ok()?;
+    is_known.then(|| Duration::new(seconds, found.stx_btime.tv_nsec))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn created(file: &File) -> Option<Duration> {
+    let created = file.metadata().ok()?.created().ok()?;
+    created.duration_since(SystemTime::UNIX_EPOCH).ok()
 }
 
 #[cfg(test)]
@@ -110,6 +126,16 @@ mod tests {
         assert!(!is_copied(&dir.path().join("c")), "moved, not copied");
     }
 
+    /// Marks of released versions have the time that the standard library reports.
+    #[cfg(not(target_env = "musl"))]
+    #[test]
+    fn the_time_of_creation_is_that_of_the_standard_library() {
+        let file = tempfile::tempfile().unwrap();
+        let expected = file.metadata().unwrap().created().ok();
+        let found = created(&file).map(|it| SystemTime::UNIX_EPOCH + it);
+        assert_eq!(found, expected);
+    }
+
     #[test]
     fn it_is_renewed_only_after_the_log_was_written() {
         let dir = tempfile::tempdir().unwrap();
@@ -121,7 +147,7 @@ mod tests {
             let file = File::options().write(true).open(log.join("1")).unwrap();
             file.set_modified(when).unwrap();
         };
-        write(UNIX_EPOCH);
+        write(SystemTime::UNIX_EPOCH);
         leave(dir.path()).unwrap();
         let first = mark();
         renew(dir.path()).unwrap();
