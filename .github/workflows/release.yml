@@ -38,16 +38,34 @@ jobs:
     needs: [ci, soak]
     strategy:
       matrix:
-        include:
-          - runner: ubuntu-24.04
-            targets: --target x86_64-unknown-linux-gnu --target aarch64-unknown-linux-gnu
-            files: minidynamo*
-          - runner: macos-15
-            targets: --target aarch64-apple-darwin
-            # The chart and the main package for npm come from Linux.
-            files: minidynamo*arm64*
-    runs-on: ${{ matrix.runner }}
+        libc: [gnu, musl]
+    runs-on: ubuntu-24.04
     timeout-minutes: 120
+    env:
+      RUSTUP_TOOLCHAIN: "1.95"
+      TARGETS: --target x86_64-unknown-linux-${{ matrix.libc }} --target aarch64-unknown-linux-${{ matrix.libc }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update ${{ env.TARGETS }}
+      - run: scripts/release ${{ env.TARGETS }}
+      - uses: actions/upload-artifact@v4
+        with:
+          name: packages-${{ matrix.libc }}
+          # The chart, the collection and the main package for npm come from the build with glibc.
+          path: target/packages/minidynamo*${{ matrix.libc == 'musl' && 'musl*' || '' }}
+          if-no-files-found: error
+
+  # If it fails, the release has no packages for macOS.
+  macos:
+    needs: [ci, soak]
+    runs-on: macos-15
+    continue-on-error: true
+    timeout-minutes: 150
     env:
       RUSTUP_TOOLCHAIN: "1.95"
     steps:
@@ -57,12 +75,17 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: "3.11"
-      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update ${{ matrix.targets }}
-      - run: scripts/release ${{ matrix.targets }}
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update
+      - run: scripts/release archive wheel npm
+      - name: Install the packages, and run the README's session
+        run: .github/try-packages target/packages "${GITHUB_REF_NAME#v}"
       - uses: actions/upload-artifact@v4
         with:
-          name: packages-${{ matrix.runner }}
-          path: target/packages/${{ matrix.files }}
+          name: packages-macos
+          path: target/packages/minidynamo*arm64*
           if-no-files-found: error
 
   try:
@@ -70,7 +93,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        runner: [ubuntu-24.04, ubuntu-24.04-arm, macos-15]
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 30
     steps:
@@ -91,10 +114,13 @@ jobs:
       - name: Install the packages, and run the README's session
         run: .github/try-packages packages "${GITHUB_REF_NAME#v}"
       - name: Install the .deb, and run the README's session
-        if: runner.os == 'Linux'
         run: |
           sudo apt-get install -y --no-install-recommends ./packages/*_"$(dpkg --print-architecture)".deb
           scripts/console-session /usr/bin/minidynamo
+      - name: Install the packages for musl in Alpine, and run the README's session
+        run: |
+          docker run --rm --init -v "$PWD:/checkout" -w /checkout -e VERSION="${GITHUB_REF_NAME#v}" node:22-alpine \
+            sh -c 'apk add bash python3 tar && .github/try-packages packages "$VERSION" -musl'
 
   image:
     needs: build
@@ -109,7 +135,7 @@ jobs:
           persist-credentials: false
       - uses: actions/download-artifact@v4
         with:
-          name: packages-ubuntu-24.04
+          name: packages-gnu
           path: packages
       - name: Build the image with the archive's binary
         run: |
@@ -129,7 +155,8 @@ jobs:
           if-no-files-found: error
 
   release:
-    needs: [try, image]
+    needs: [try, image, macos]
+    if: ${{ !cancelled() && needs.try.result == 'success' && needs.image.result == 'success' }}
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:

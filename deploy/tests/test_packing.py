@@ -13,7 +13,7 @@ from packing.system import build_archive, build_deb
 from packing.targets import TARGETS
 from packing.wheel import build_wheel, python_version
 
-X86, ARM, MAC = TARGETS
+X86, ARM, MAC, X86_MUSL, ARM_MUSL = TARGETS
 RELEASE = Release("1.0.0-rc.1", 1_700_000_000, compressed=False)
 
 
@@ -37,6 +37,21 @@ def test_a_binary_that_some_system_cannot_load_is_refused(tmp_path, function, op
         check_portable(link(tmp_path, function, option), ARM)
 
 
+def test_a_binary_for_musl_may_need_no_library(tmp_path):
+    with pytest.raises(SystemExit, match=r"needs libc\.so\.6, but must be static"):
+        check_portable(link(tmp_path), X86_MUSL)
+
+
+def test_the_packages_of_all_targets_have_different_names(tmp_path):
+    linked = link(tmp_path)
+    names = []
+    for target in TARGETS:
+        binary = Binary(target, linked, "")
+        names.append(build_archive(RELEASE, binary, "true", tmp_path / target.triple).name)
+        names.append(build_platform_package(RELEASE, binary, tmp_path / target.triple).name)
+    assert len(set(names)) == 2 * len(TARGETS)
+
+
 def test_the_deb_describes_its_target_and_not_this_machine(tmp_path, monkeypatch):
     monkeypatch.setenv("DEBEMAIL", "test@example.com")
     binary = Binary(ARM, link(tmp_path), "")
@@ -51,6 +66,8 @@ def test_the_deb_describes_its_target_and_not_this_machine(tmp_path, monkeypatch
         (X86, "manylinux_2_17_x86_64.manylinux2014_x86_64", [["linux"], ["x64"], ["glibc"]]),
         (ARM, "manylinux_2_17_aarch64.manylinux2014_aarch64", [["linux"], ["arm64"], ["glibc"]]),
         (MAC, "macosx_11_0_arm64", [["darwin"], ["arm64"], None]),
+        (X86_MUSL, "musllinux_1_1_x86_64", [["linux"], ["x64"], ["musl"]]),
+        (ARM_MUSL, "musllinux_1_1_aarch64", [["linux"], ["arm64"], ["musl"]]),
     ],
 )
 def test_pip_and_npm_can_choose_by_platform(tmp_path, target, tag, npm):

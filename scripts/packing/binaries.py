@@ -1,48 +1,25 @@
-"""Compiles the binaries.
-
-For Linux, Zig compiles the C libraries and links. It has the symbols of old versions of glibc, for each architecture.
-Given a target, it uses only the instructions that all its processors have, as rustc does.
-"""
+"""Compiles the binaries."""
 
 import json
 import os
-import sys
 from pathlib import Path
 
-from .common import ROOT, Binary, files_below, run
+from .common import Binary, files_below, run
 from .elf import check_portable
 from .targets import OLDEST_GLIBC, OLDEST_MACOS, Target, dotted
-
-CARGO_ZIGBUILD = "0.24.1"
-ZIG = "0.15.2"
-
-
-def check_installed(target: Target) -> None:
-    folder = Path(run("rustc", "--print=target-libdir", "--target", target.triple).strip())
-    if not any(folder.glob("libstd-*")):
-        sys.exit(f"Rust lacks the standard library for {target.triple}: run `rustup target add {target.triple}`")
-
-
-def install_zigbuild() -> Path:
-    """Returns the program cargo-zigbuild, and sets the variables by which it finds Zig."""
-    tools = ROOT / f"target/zigbuild-{CARGO_ZIGBUILD}-{ZIG}"
-    if not (tools / "installed").exists():
-        pip = [sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
-        run(*pip, "--upgrade", "--target", tools, f"cargo-zigbuild=={CARGO_ZIGBUILD}", f"ziglang=={ZIG}")
-        (tools / "installed").touch()
-    os.environ.update(CARGO_ZIGBUILD_PYTHON_PATH=sys.executable, PYTHONPATH=str(tools))
-    return tools / "bin/cargo-zigbuild"
+from .toolchain import MUSL_LICENCE, install_zigbuild, standard_library
 
 
 def compile_binary(target: Target) -> Binary:
-    options = ["--profile", "dist", "--locked", "--message-format=json-render-diagnostics", "--target"]
+    options = ["--profile", "dist", "--locked", "--message-format=json-render-diagnostics", *standard_library(target)]
     if target.system == "linux":
         # With the debug information, Zig would also strip the names of functions, which backtraces need.
         keep_names = '--config=profile.dist.package.minidynamo.strip="none"'
-        output = run(install_zigbuild(), "zigbuild", keep_names, *options, f"{target.triple}.{dotted(OLDEST_GLIBC)}")
+        triple = target.triple if target.is_static else f"{target.triple}.{dotted(OLDEST_GLIBC)}"
+        output = run(install_zigbuild(), "zigbuild", keep_names, *options, "--target", triple)
     else:
         os.environ["MACOSX_DEPLOYMENT_TARGET"] = dotted(OLDEST_MACOS)
-        output = run("cargo", "build", *options, target.triple)
+        output = run("cargo", "build", *options, "--target", target.triple)
     messages = map(json.loads, output.splitlines())
     path = next(Path(message["executable"]) for message in messages if message.get("executable"))
     if target.system == "linux":
@@ -67,5 +44,8 @@ def third_party_notices(target: Target) -> str:
         for path in files_below(Path(crate["manifest_path"]).parent):
             if path.name.upper().startswith(("LICENSE", "LICENCE", "COPYING", "NOTICE")) and path.suffix != ".rs":
                 users.setdefault(path.read_text(errors="replace").strip(), []).append(name)
+    if target.is_static:
+        crates.append("musl: MIT\n")
+        users[MUSL_LICENCE.read_text().strip()] = ["musl"]
     texts = [f"\n===== {', '.join(sorted(set(names)))}\n\n{text}\n" for text, names in users.items()]
     return "".join(["The binary contains these libraries. Their licences follow.\n\n", *crates, *texts])

@@ -14,14 +14,20 @@ def needed_glibc(binary: Path) -> tuple[int, ...]:
     return max([OLDEST_GLIBC, *((int(major), int(minor)) for major, minor in versions)])
 
 
+def shared_libraries(binary: Path) -> list[str]:
+    return re.findall(r"\(NEEDED\).*\[(.+)\]", run("readelf", "--wide", "--dynamic", binary))
+
+
 def other_libraries(binary: Path) -> list[str]:
     """Returns the shared libraries that are no part of glibc."""
-    names = re.findall(r"\(NEEDED\).*\[(.+)\]", run("readelf", "--wide", "--dynamic", binary))
-    return [name for name in names if not re.match(r"ld-linux-|lib(c|dl|m|pthread|resolv|rt|util)\.so", name)]
+    of_glibc = r"ld-linux-|lib(c|dl|m|pthread|resolv|rt|util)\.so"
+    return [name for name in shared_libraries(binary) if not re.match(of_glibc, name)]
 
 
 def check_portable(binary: Path, target: Target) -> None:
     """Exits if a supported system could not load the binary."""
+    if target.is_static and (libraries := shared_libraries(binary)):
+        sys.exit(f"{binary} needs {', '.join(libraries)}, but must be static")
     if (glibc := needed_glibc(binary)) > OLDEST_GLIBC:
         sys.exit(f"{binary} needs glibc {dotted(glibc)}, but must run with {dotted(OLDEST_GLIBC)}")
     if libraries := other_libraries(binary):

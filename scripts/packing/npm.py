@@ -16,7 +16,7 @@ SOURCES = DEPLOY / "npm"
 
 
 def package_name(target: Target) -> str:
-    return f"minidynamo-{target.system}-{target.npm_cpu}"
+    return f"minidynamo-{target.system}-{target.npm_cpu}{target.suffix}"
 
 
 def read_manifest() -> dict[str, Any]:
@@ -58,7 +58,7 @@ def build_platform_package(release: Release, binary: Binary, work: Path) -> Path
     }
     # On other systems, npm refuses every package with this field.
     if target.system == "linux":
-        manifest["libc"] = ["glibc"]
+        manifest["libc"] = ["musl" if target.is_static else "glibc"]
     write(tree / "bin/minidynamo", binary.path.read_bytes(), 0o755)
     write(tree / NOTICES, binary.notices)
     return pack(release, manifest, tree)

@@ -41,7 +41,8 @@ def install(binary: Binary, native: Path, tree: Path, prefix: str, zsh_folder: s
 
 def build_archive(release: Release, binary: Binary, native: Path, work: Path) -> Path:
     """The archive has the layout of /usr/local, so unpacking it there installs it."""
-    tree = work / f"minidynamo-{release.version}-{binary.target.system}-{binary.target.machine}"
+    target = binary.target
+    tree = work / f"minidynamo-{release.version}-{target.system}-{target.machine}{target.suffix}"
     install(binary, native, tree, "/usr/local", "site-functions")
     write(tree / "share/doc/minidynamo/minidynamo.toml", (DEPLOY / "minidynamo.toml").read_bytes())
     write_licences(tree / "share/doc/minidynamo")

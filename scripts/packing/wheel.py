@@ -32,6 +32,8 @@ def platform_tags(binary: Binary) -> list[str]:
     machine = binary.target.machine
     if binary.target.system == "darwin":
         return [f"macosx_{OLDEST_MACOS[0]}_{OLDEST_MACOS[1]}_{machine}"]
+    if binary.target.is_static:
+        return [f"musllinux_1_1_{machine}"]
     major, minor = needed_glibc(binary.path)
     # pip before 20.3 knows only this name.
     alias = [f"manylinux2014_{machine}"] if (major, minor) == (2, 17) else []

@@ -9,36 +9,43 @@ const PLATFORMS = ["linux-x64", "linux-arm64", "darwin-arm64"];
 /** @param {string} platform */
 function unsupported(platform) {
   return new Error(
-    `minidynamo: there is no binary for ${platform}: use Linux with glibc on x64 or arm64 ` +
-      "(also in WSL or a container), or macOS with Node.js for arm64",
+    `minidynamo: there is no binary for ${platform}: use Linux on x64 or arm64 ` +
+      "(also in WSL 2 or a container), or macOS with Node.js for arm64",
   );
 }
 
-/**
- * Blames the C library if it is the cause. The report is slow, so only a failure asks for it.
- * @param {string} message
- */
-function failure(message) {
+/** The report is slow, so only a failure asks for it. */
+function isMusl() {
   const report = /** @type {{header?: {glibcVersionRuntime?: string}} | undefined} */ (realProcess.report?.getReport());
-  const isMusl = process.platform === "linux" && report?.header && !report.header.glibcVersionRuntime;
-  return isMusl ? unsupported("Linux with musl, such as Alpine") : new Error(`minidynamo: ${message}`);
+  return process.platform === "linux" && report?.header !== undefined && !report.header.glibcVersionRuntime;
+}
+
+function packageName() {
+  return `minidynamo-${process.platform}-${process.arch}`;
 }
 
 /** @returns {string} The path of the binary. */
 function findBinary() {
   const platform = `${process.platform}-${process.arch}`;
   if (!PLATFORMS.includes(platform)) throw unsupported(platform.replace("win32-", "Windows on "));
-  const name = `minidynamo-${platform}`;
-  try {
-    return path.join(path.dirname(require.resolve(`${name}/package.json`)), "bin", "minidynamo");
-  } catch {
-    throw failure(`the package ${name}, which has the binary, is missing: install it, and don't use --omit=optional`);
+  // Some package managers install both. The static binary runs on every Linux.
+  for (const name of [`${packageName()}-musl`, packageName()]) {
+    try {
+      return path.join(path.dirname(require.resolve(`${name}/package.json`)), "bin", "minidynamo");
+    } catch {
+      continue;
+    }
   }
+  const name = packageName() + (isMusl() ? "-musl" : "");
+  throw new Error(
+    `minidynamo: the package ${name}, which has the binary, is missing: install it, and don't use --omit=optional`,
+  );
 }
 
 /** @param {Error} error Why the system did not start the binary. */
 function cannotRun(error) {
-  return failure(`can't run the binary (${error.message}): install the package again`);
+  const advice = isMusl() ? `this Linux has musl, so install ${packageName()}-musl` : "install the package again";
+  return new Error(`minidynamo: can't run the binary (${error.message}): ${advice}`);
 }
 
 module.exports = { findBinary, cannotRun };

@@ -28,13 +28,13 @@ def find_binary() -> str:
 
 def cannot_run(error: OSError) -> StartError:
     """Explains why the system did not start the binary."""
-    if platform.system() == "Linux" and platform.libc_ver()[0] != "glibc":
-        return _unsupported("Linux with musl, such as Alpine")
-    return StartError(f"minidynamo: can't run the binary ({error}): install the wheel again")
+    has_musl = platform.system() == "Linux" and platform.libc_ver()[0] != "glibc"
+    advice = "install the wheel for musllinux" if has_musl else "install the wheel again"
+    return StartError(f"minidynamo: can't run the binary ({error}): {advice}")
 
 
 def _unsupported(name: str) -> StartError:
     return StartError(
-        f"minidynamo: there is no binary for {name}: use Linux with glibc on x86-64 or ARM64 "
-        "(also in WSL or a container), or macOS with Python for ARM64"
+        f"minidynamo: there is no binary for {name}: use Linux on x86-64 or ARM64 "
+        "(also in WSL 2 or a container), or macOS with Python for ARM64"
     )
