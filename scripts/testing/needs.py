@@ -51,11 +51,41 @@ def runs_alone(test: str) -> bool:
     return re.match(ALONE, test) is not None
 
 
+def may_skip() -> bool:
+    """.ci/run demands all tests."""
+    return not os.environ.get("MINIDYNAMO_NO_SKIPS")
+
+
+def prerequisites(function: str, *groups: str) -> subprocess.CompletedProcess[str]:
+    """Calls a function of scripts/prerequisites, and captures its standard output."""
+    command = ["bash", "-euo", "pipefail", "-c", '. scripts/prerequisites; "$@"', "scripts/test", function, *groups]
+    return subprocess.run(command, stdout=subprocess.PIPE, text=True)
+
+
+def can_install(*groups: str) -> bool:
+    done = prerequisites("install_prerequisites", *groups)
+    print(done.stdout, end="", flush=True)
+    return done.returncode == 0
+
+
 def install(groups: Iterable[str]) -> None:
     """Exits if that fails."""
-    script = '. scripts/prerequisites; install_prerequisites "$@"'
-    if subprocess.run(["bash", "-euo", "pipefail", "-c", script, "scripts/test", *groups]).returncode != 0:
+    if not can_install(*groups):
         sys.exit(1)
+
+
+def provide(groups: set[str]) -> dict[str, str]:
+    """Installs what it can. Returns what each of the other groups lacks."""
+    if not may_skip():
+        install(groups)
+        return {}
+    lacking = {}
+    # `clients` empties target/programs, so it must keep its place before the programs there.
+    for group in (it for it in GROUPS if it in groups):
+        if not can_install(group):
+            packages = prerequisites("missing_packages", group).stdout.split()
+            lacking[group] = ", ".join(packages) or f"{group}, whose installation has failed"
+    return lacking
 
 
 def path_for(test: str, scratch: Path) -> str:

@@ -56,6 +56,19 @@ def show_times(results: list[Result]) -> None:
             print(f"{seconds:6.0f} s  {name}")
 
 
+def show_unprovided(unprovided: dict[str, str]) -> None:
+    """`unprovided` has what each test lacks. Tests are listed by their modules."""
+    modules: dict[str, Counter[str]] = defaultdict(Counter)
+    for test, lack in sorted(unprovided.items()):
+        modules[lack][test.split("::")[0]] += 1
+    for lack, counts in modules.items():
+        print(f"Skipped for lack of {lack}:")
+        for module, count in counts.items():
+            print(f"{count:6}  {module}")
+    if unprovided:
+        print(f"This machine can't run {len(unprovided)} tests. As root on Debian, the script installs what they need.")
+
+
 def summarise(results: list[Result], allows_skips: bool) -> list[str]:
     """Prints which tests did not run, and why tests failed. Returns the failures."""
     skipped = sorted(it for result in results for it in skipped_in(result))

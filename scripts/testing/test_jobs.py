@@ -3,6 +3,7 @@
 import os
 import subprocess
 
+import pytest
 from testing import needs, report
 from testing.jobs import Job, Queue, run
 
@@ -51,3 +52,16 @@ def test_a_program_fails_for_a_test_that_does_not_declare_it(tmp_path):
     [result] = results_of(shell("a", "java -version", variables={"PATH": needs.path_for("raft/lib a", tmp_path)}))
     assert not result.has_passed and "needs.py" in result.output
     assert "without-zookeeper" not in needs.path_for("zookeeper/zookeeper a", tmp_path)
+
+
+def test_a_group_that_cannot_be_installed_is_named_but_fails_ci(tmp_path, monkeypatch):
+    (tmp_path / "scripts").mkdir()
+    script = 'install_prerequisites() { [[ $* == system ]]; }; missing_packages() { [[ $1 != chromium ]] || echo "$1"; }'
+    (tmp_path / "scripts/prerequisites").write_text(script)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delenv("MINIDYNAMO_NO_SKIPS", raising=False)
+    groups = {"chromium", "helm", "system"}
+    assert needs.provide(groups) == {"chromium": "chromium", "helm": "helm, whose installation has failed"}
+    monkeypatch.setenv("MINIDYNAMO_NO_SKIPS", "1")
+    with pytest.raises(SystemExit):
+        needs.provide(groups)

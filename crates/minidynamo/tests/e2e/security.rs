@@ -72,7 +72,8 @@ async fn one_switch_secures_dev_and_its_files_are_read_again() {
             .contains("shop-orders")
     );
     let aws = format!(
-        "/usr/bin/aws --region local --endpoint-url {} dynamodb describe-endpoints",
+        "{}/../../target/programs/aws --region local --endpoint-url {} dynamodb describe-endpoints",
+        env!("CARGO_MANIFEST_DIR"),
         dev.dynamodb_address()
     );
     assert!(ok(&aws, &shop).await.contains(r#""127.0.0.1:"#));

@@ -110,7 +110,7 @@ def move_in_and_back(aws, ship):
     secrets = {"AWS_SECRET_ACCESS_KEY": "dummy-secret-for-aws", "AWS_SESSION_TOKEN": "dummy-token-for-aws"}
     os.environ.update(secrets, MINIDYNAMO_AWS_ENDPOINT=aws.url)
     replacements = {"https://db.example.com:8000": here.url, "ca.pem": here.ca, "SECRET": here.secret}
-    has_lambda, cli = isinstance(aws, Dev), f"/usr/bin/aws --endpoint-url {aws.url}"
+    has_lambda, cli = isinstance(aws, Dev), f"{ROOT}/target/programs/aws --endpoint-url {aws.url}"
     replacements |= {"aws dynamodb": f"{cli} dynamodb", "aws lambda": f"{cli} lambda" if has_lambda else "true"}
     recipe = Recipe("guides/coming-from-aws.md", "Move by an export", replacements, [here.secret, *secrets.values()])
     aws.create("orders", view=None)
