@@ -14,7 +14,7 @@
 //! | `batch`, `transaction` | those on several items |
 //! | `partiql` | statements |
 //! | `search` | `SearchVectors` |
-//! | `table`, `expiry`, `tags` | those on tables and their settings, and restores |
+//! | `table`, `expiry`, `tags`, `resource_policy` | those on tables and their settings, and restores |
 //! | `stream` | those that read streams |
 //! | `backup`, `job` | backups and point-in-time recovery; exports and imports |
 //! | `sts` | those of STS, which give out temporary keys |
@@ -69,6 +69,7 @@ pub mod permission;
 pub mod read;
 mod region;
 pub mod request;
+pub mod resource_policy;
 pub mod search;
 pub mod signature;
 pub mod stream;

@@ -8,18 +8,6 @@ use crate::constraints::{Constraints, Member};
 use crate::json::Json;
 use crate::{Error, Exception, OperationName, member, table, table_name};
 
-/// The answer to `GetResourcePolicy` for a table that exists.
-pub fn no_policy(arn: &str) -> Error {
-    let message = format!("Resource-based policy not found for the provided ResourceArn: {arn}");
-    Error::new(Exception::PolicyNotFound, message)
-}
-
-/// The answer to `UpdateContributorInsights`, except in `local`.
-pub fn no_insights() -> Error {
-    let message = "The operation UpdateContributorInsights is not supported by Mini-DynamoDB";
-    Error::new(Exception::UnknownOperation, message)
-}
-
 /// `DescribeContributorInsights`, `DescribeKinesisStreamingDestination` or
 /// `DescribeTableReplicaAutoScaling`, for a table that exists.
 pub fn describe(

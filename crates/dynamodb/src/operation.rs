@@ -50,6 +50,7 @@ operations! {
     CreateTable,
     DeleteBackup,
     DeleteItem,
+    DeleteResourcePolicy,
     DeleteTable,
     DescribeBackup,
     DescribeContinuousBackups,
@@ -83,6 +84,7 @@ operations! {
     ListTables,
     ListTagsOfResource,
     PutItem,
+    PutResourcePolicy,
     Query,
     RestoreTableFromBackup,
     RestoreTableToPointInTime,
@@ -127,6 +129,16 @@ impl OperationName {
     /// The operation with this name.
     pub fn from_name(name: &str) -> Result<Self, Error> {
         Self::named(name).ok_or_else(|| unknown(name))
+    }
+
+    /// Whether only a server that [stores resource policies](crate::resource_policy) offers it.
+    pub fn changes_resource_policy(self) -> bool {
+        matches!(self, Self::PutResourcePolicy | Self::DeleteResourcePolicy)
+    }
+
+    /// The answer of a server that does not offer it.
+    pub fn unsupported(self) -> Error {
+        not_offered(self.name())
     }
 
     /// The right that an access key needs for it. A statement that writes needs
@@ -177,7 +189,9 @@ impl OperationName {
             | Self::CreateGlobalTable
             | Self::CreateTable
             | Self::DeleteBackup
+            | Self::DeleteResourcePolicy
             | Self::DeleteTable
+            | Self::PutResourcePolicy
             | Self::RestoreTableFromBackup
             | Self::RestoreTableToPointInTime
             | Self::UpdateContinuousBackups
@@ -200,11 +214,14 @@ fn unknown(name: &str) -> Error {
         && name.starts_with(|letter: char| letter.is_ascii_uppercase())
         && name.chars().all(|letter| letter.is_ascii_alphanumeric());
     let is_offered = OperationName::named(name).is_some();
-    let message = if is_name && !is_offered {
-        format!("The operation {name} is not supported by Mini-DynamoDB")
-    } else {
-        String::new()
-    };
+    if is_name && !is_offered {
+        return not_offered(name);
+    }
+    Error::new(Exception::UnknownOperation, "")
+}
+
+fn not_offered(name: &str) -> Error {
+    let message = format!("The operation {name} is not supported by Mini-DynamoDB");
     Error::new(Exception::UnknownOperation, message)
 }
 
@@ -280,8 +297,8 @@ mod tests {
 
     #[test]
     fn an_operation_that_is_not_offered_is_named() {
-        let error = OperationName::from_target("DynamoDB_20120810.PutResourcePolicy");
-        let message = "The operation PutResourcePolicy is not supported by Mini-DynamoDB";
+        let error = OperationName::from_target("DynamoDB_20120810.StartBulkPutItems");
+        let message = "The operation StartBulkPutItems is not supported by Mini-DynamoDB";
         assert_eq!(error, Err(Error::new(Exception::UnknownOperation, message)));
     }
 

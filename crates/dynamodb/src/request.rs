@@ -15,6 +15,7 @@ use crate::json::Json;
 use crate::page::ReadPage;
 use crate::partiql::{BatchExecuteStatement, ExecuteStatement, ExecuteTransaction};
 use crate::read::GetItem;
+use crate::resource_policy::ChangePolicy;
 use crate::search::SearchVectors;
 use crate::stream::{DescribeStream, GetRecords, GetShardIterator, ListStreams};
 use crate::table::{
@@ -67,6 +68,7 @@ pub enum OnTables<'r> {
     DescribeOff(TableName, Option<&'r str>),
     /// With the ARN as the request spells it.
     GetResourcePolicy(Resource, &'r str),
+    ChangePolicy(ChangePolicy),
     /// A call about one global table of version 2017.11.29.
     LegacyGlobalTable(TableName),
     ListGlobalTables,
@@ -92,7 +94,7 @@ pub enum OnBackups<'r> {
 }
 
 impl<'r> Request<'r> {
-    /// Only `local` takes replicas in any region, and encryption with keys.
+    /// Only `local` takes replicas in any region, encryption with keys, and a new table's policy.
     pub fn parse(
         operation: Name,
         json: &'r Json<'r>,
@@ -156,6 +158,8 @@ impl<'r> Request<'r> {
                 let arn = member::text(json, "ResourceArn");
                 tables(T::GetResourcePolicy(resource()?, arn?.unwrap_or_default()))
             }
+            Name::PutResourcePolicy => tables(T::ChangePolicy(ChangePolicy::put(json)?)),
+            Name::DeleteResourcePolicy => tables(T::ChangePolicy(ChangePolicy::delete(json)?)),
             Name::CreateGlobalTable
             | Name::DescribeGlobalTable
             | Name::DescribeGlobalTableSettings

@@ -111,10 +111,10 @@ const UNSUPPORTED: [&str; 7] = [
     "ResourcePolicy",
 ];
 
-fn refuse_unsupported(request: &Json<'_>, takes_replicas: bool) -> Result<(), Error> {
+fn refuse_unsupported(request: &Json<'_>, accepted: &[&str]) -> Result<(), Error> {
     match UNSUPPORTED
         .iter()
-        .filter(|member| !takes_replicas || !replicas::MEMBERS.contains(member))
+        .filter(|member| !accepted.contains(member))
         .find(|member| request.get(member).is_some())
     {
         Some(member) => Err(unsupported(member)),
@@ -122,6 +122,6 @@ fn refuse_unsupported(request: &Json<'_>, takes_replicas: bool) -> Result<(), Er
     }
 }
 
-fn unsupported(what: &str) -> Error {
+pub(crate) fn unsupported(what: &str) -> Error {
     Error::invalid_value(&format!("this server does not support {what}"))
 }

@@ -50,7 +50,7 @@ pub use scheduler::{
     Applicant, Cost, Counts, Demand, Flow, Lane, Limits, Priority, Scheduler, Slice, Turn,
 };
 pub use stint::give_way;
-pub use system::{boot_id, is_taken, sysctl};
+pub use system::{boot_id, is_taken, lacks_ipv6, sysctl};
 pub use threads::{Running, Stage, Step, SystemThreads, Threads, Wait};
 pub use vital::Vital;
 

@@ -21,6 +21,14 @@ pub fn is_taken(address: SocketAddr) -> bool {
         && TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).is_ok()
 }
 
+/// Whether this error of listening on `::1` means that the machine has IPv6 turned off.
+pub fn lacks_ipv6(error: &io::Error) -> bool {
+    use rustix::io::Errno;
+
+    let errno = Errno::from_io_error(error);
+    matches!(errno, Some(Errno::ADDRNOTAVAIL | Errno::AFNOSUPPORT))
+}
+
 /// A text that differs between machines, and after each boot.
 pub fn boot_id() -> Option<String> {
     static OF_MACOS: LazyLock<Option<String>> = LazyLock::new(|| sysctl("kern.bootsessionuuid"));

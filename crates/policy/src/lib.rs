@@ -35,5 +35,6 @@ pub use context::Context;
 pub use decide::{Decision, Policies, Request, Source};
 pub use document::{Invalid, Kind, MAX_POLICY_BYTES, Policy};
 pub use key::TRUST_CLAIMS;
+pub use pattern::matches_wildcards;
 pub use principal::Who;
 pub use scope::Scope;

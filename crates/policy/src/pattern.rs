@@ -103,6 +103,15 @@ impl Run {
     }
 }
 
+/// Whether a text fits a pattern with `*` and `?`. A pattern that is slow to search fits nothing.
+pub fn matches_wildcards(pattern: &str, text: &str) -> bool {
+    let syntax = Syntax {
+        wildcards: true,
+        variables: false,
+    };
+    Pattern::parse(pattern, syntax).is_ok_and(|it| it.matches(text, Facts::NONE))
+}
+
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Pattern {
     first: Run,

@@ -16,7 +16,7 @@
 //! | [`background`] | has the tools for background work, and its reports |
 //! | [`session`] | holds the present session with the coordination store |
 //! | [`options`], [`functions`] | say how the router is set up, and what triggers may call |
-//! | [`health`], [`metrics`] | say whether the router serves, and count requests |
+//! | [`health`], [`metrics`], [`responses`] | say whether the router serves, and count requests and responses |
 //! | [`activity`] | finds the busiest tables, shards and keys, and logs slow requests |
 
 pub(crate) mod access;
@@ -36,6 +36,7 @@ pub(crate) mod options;
 pub(crate) mod own_writes;
 pub mod placement;
 pub(crate) mod recent;
+pub(crate) mod responses;
 pub(crate) mod serving;
 pub(crate) mod session;
 pub(crate) mod tables;

@@ -67,6 +67,7 @@ pub use self::core::options::{
     Options, StartError, Timing, TransactionTiming,
 };
 pub use self::core::placement;
+pub use self::core::responses::ResponseMetrics;
 pub use self::front::dynamodb::controls::{ControlSettings, Controls, RoughEffects};
 pub use self::front::dynamodb::grpc_port::GRPC_PORT_HEADER;
 pub use self::front::grpc::in_process::{Channel, InProcess};

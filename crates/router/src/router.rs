@@ -252,8 +252,12 @@ async fn listen_for_dynamodb(
                 "another program uses [::1]:{port}, so clients of localhost:{port} may reach that \
                  one: give them 127.0.0.1:{port}, or choose another port"
             ),
-            // The machine has no IPv6, so its clients don't need it.
-            Err(_) => {}
+            // Clients on such a machine don't need it.
+            Err(error) if environment::lacks_ipv6(&error) => {}
+            Err(error) => warn!(
+                "can't listen on [::1]:{port} ({error}), so clients of localhost:{port} may fail: \
+                 give them 127.0.0.1:{port}"
+            ),
         }
         return Ok(vec![first]);
     }

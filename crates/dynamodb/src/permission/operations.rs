@@ -92,6 +92,7 @@ fn of_tables(operation: Name, request: &OnTables<'_>) -> Vec<Need> {
         | On::ListBulkOperations
         | On::ListGlobalTables => Need::own(operation, None).on(Resource::Any),
         On::GetResourcePolicy(resource, _) | On::ListTags(resource, _) => tagged(resource),
+        On::ChangePolicy(it) => tagged(&it.resource),
         On::Tag(it) => return retag(&it.resource, Subject::Tags(it.tags.clone())),
         On::Untag(it) => return retag(&it.resource, Subject::RemovedTags(it.keys.clone())),
         On::ListStreams(it) => Need::list(operation, it.table.clone()).on(Resource::Streams),
@@ -133,13 +134,18 @@ fn of_update(update: &UpdateTable) -> Vec<Need> {
 
 fn of_new_table(new: &CreateTable) -> Vec<Need> {
     let create = Need::of_table(Name::CreateTable, new.name.clone());
+    let further = |name| Need::own(name, Some(new.name.clone())).on(Resource::NewTable);
+    let mut needs = Vec::new();
     if new.settings.tags.is_empty() {
-        return vec![create];
+        needs.push(create);
+    } else {
+        let tags = Subject::Tags(new.settings.tags.clone());
+        needs.push(create.about(tags.clone()));
+        needs.extend(with_own_tags(further(Name::TagResource).about(tags)));
     }
-    let tags = Subject::Tags(new.settings.tags.clone());
-    let tag = Need::own(Name::TagResource, Some(new.name.clone())).on(Resource::NewTable);
-    let mut needs = vec![create.about(tags.clone())];
-    needs.extend(with_own_tags(tag.about(tags)));
+    if crate::resource_policy::has_any(&new.settings) {
+        needs.push(further(Name::PutResourcePolicy));
+    }
     needs
 }
 

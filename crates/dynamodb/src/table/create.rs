@@ -6,13 +6,13 @@ use super::encryption::Encryption;
 use super::indexes::{self, NewIndex};
 use super::keys::{Definitions, KeyElements};
 use super::refuse_unsupported;
-use super::replicas::ReplicaChanges;
+use super::replicas::{self, ReplicaChanges};
 use super::settings::Changes;
 use super::vector_indexes::{self, NewVectorIndex};
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
 use crate::stream::StreamSpecification;
-use crate::{Error, Region, tags};
+use crate::{Error, Region, resource_policy, tags};
 
 /// A table to create.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,7 +34,7 @@ impl CreateTable {
         Self::parse_with(request, now_millis, None)
     }
 
-    /// With its region, `local` also describes replicas and encryption as DynamoDB does.
+    /// With its region, `local` also takes replicas, encryption and a resource policy.
     pub(crate) fn parse_with(
         request: &Json<'_>,
         now_millis: u64,
@@ -72,7 +72,12 @@ impl CreateTable {
         let new_tags = tags::read(&member, &mut constraints)?;
         let name = constraints.table_name(&member)?;
 
-        refuse_unsupported(request, local_region.is_some())?;
+        let mut accepted = Vec::new();
+        if local_region.is_some() {
+            accepted.extend(replicas::MEMBERS);
+            accepted.push(resource_policy::OF_TABLE);
+        }
+        refuse_unsupported(request, &accepted)?;
         let mut settings = TableSettings::default();
         changes.apply_to_new(&mut settings)?;
         settings.schema = keys.of_table(&definitions)?;
@@ -98,6 +103,7 @@ impl CreateTable {
             if let Some(replicas) = ReplicaChanges::parse(&member, region)? {
                 replicas.apply(&name, &mut settings, &mut features, now_millis)?;
             }
+            resource_policy::apply_to_new(request, &mut settings, now_millis)?;
         }
         if features != Features::default() {
             features.version = features.next_version(now_millis);

@@ -142,6 +142,7 @@ pub(crate) fn description(
         &json!({ indexes::STORED: null, insights::STORED: null, tags::OF_STREAMS: null, crate::backup::DECLINED: null }),
     );
     merge(&mut description, &json!({ super::inherit::PENDING: null }));
+    crate::resource_policy::remove_from(&mut description);
     merge(&mut description, &stream::of_table(table, region));
     encryption::describe(&mut description, &stored, region);
     replicas::describe(&mut description, &stored, (&table.name, features), region);

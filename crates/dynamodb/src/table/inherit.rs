@@ -16,6 +16,7 @@ use super::settings::{merge, stored};
 use super::{Zones, encryption, global, insights, replicas};
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
+use crate::resource_policy;
 use crate::{Error, backup, tags};
 
 /// The member of a restore's request with the [`Extent`]. `RestoreSummary` repeats it if the cluster
@@ -56,7 +57,7 @@ pub enum Omission {
     ReplicaCount,
     /// The tags that make a table the target of a `sync`.
     SyncTags,
-    /// Contributor Insights or a key of KMS, which only `local` describes.
+    /// Contributor Insights, a key of KMS or a resource policy, which only `local` describes.
     LocalOnly,
     /// Point-in-time recovery, because the backup store took no write.
     Recovery,
@@ -99,6 +100,8 @@ pub(crate) struct PendingStream {
     shard_age_millis: Option<u64>,
     #[serde(default)]
     pub(crate) tags: tags::Tags,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    policy: Option<resource_policy::Revision>,
 }
 
 /// Completes the `settings` that [`Restore::apply`](super::Restore::apply) has made from `source`.
@@ -133,7 +136,7 @@ pub fn inherit(
         Omission::SyncTags.note(settings);
     }
     if extent == Extent::All {
-        inherit_described(settings, &described, site);
+        inherit_described(settings, &source.settings, site);
     }
     let keeps_replicas = extent == Extent::All
         && match &site.zones {
@@ -144,6 +147,7 @@ pub fn inherit(
         Omission::Replicas.note(settings);
     }
     let default_age = Some(site.stream_shard_age.as_millis() as u64).filter(|it| *it > 0);
+    let keeps_policies = extent == Extent::All && site.zones.is_none();
     let stream = source.features.stream().map(|stream| {
         let Stream {
             id,
@@ -157,6 +161,8 @@ pub fn inherit(
             new_image,
             shard_age_millis: shard_age_millis.or(default_age),
             tags: tags::of_streams(source).remove(&id).unwrap_or_default(),
+            policy: (resource_policy::of_streams(&source.settings).remove(&id))
+                .filter(|_| keeps_policies),
         }
     });
     let pending = Pending {
@@ -177,12 +183,18 @@ pub fn inherit(
 }
 
 /// Brings back the members of the source's stored description that a copy drops.
-fn inherit_described(settings: &mut TableSettings, described: &Value, site: &Site<'_>) {
+fn inherit_described(settings: &mut TableSettings, source: &TableSettings, site: &Site<'_>) {
+    let described = &stored(source);
     let mut members = vec!["BillingModeSummary", backup::DECLINED];
     if site.zones.is_none() {
-        members.extend([insights::STORED, encryption::DESCRIPTION]);
+        members.extend([
+            insights::STORED,
+            encryption::DESCRIPTION,
+            resource_policy::OF_TABLE,
+        ]);
     } else if !described[insights::STORED].is_null()
         || described[encryption::DESCRIPTION]["SSEType"] == "KMS"
+        || resource_policy::has_any(source)
     {
         Omission::LocalOnly.note(settings);
     }
@@ -217,6 +229,10 @@ impl Pending {
                 settings,
                 &json!({tags::OF_STREAMS: {id.to_string(): stream.tags}}),
             );
+            if let Some(policy) = &stream.policy {
+                let policies = json!({id.to_string(): policy});
+                patch(settings, &json!({resource_policy::OF_STREAMS: policies}));
+            }
         }
     }
 }

@@ -185,6 +185,7 @@ impl<'a> Restore<'a> {
             &mut described,
             &json!({ SUMMARY: summary, replicas::STORED: null, insights::STORED: null, crate::backup::DECLINED: null }),
         );
+        crate::resource_policy::remove_from(&mut described);
         // A backup of `local` may be restored in a cluster, which must not claim to encrypt.
         if let Some(encrypted) = described.get_mut(encryption::DESCRIPTION) {
             merge(encrypted, &encryption::disabled());

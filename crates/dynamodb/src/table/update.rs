@@ -68,7 +68,15 @@ impl UpdateTable {
         // `import` tells `local` from a cluster by the answer to an empty list.
         let has_updates =
             matches!(request.get(replicas::UPDATES), Some(Json::Array(it)) if !it.is_empty());
-        refuse_unsupported(request, is_local || has_updates)?;
+        let takes_replicas = is_local || has_updates;
+        refuse_unsupported(
+            request,
+            if takes_replicas {
+                &replicas::MEMBERS
+            } else {
+                &[]
+            },
+        )?;
         let encryption = if is_local {
             Encryption::parse(&member, region)?
         } else {

@@ -95,7 +95,7 @@ impl File {
             (Ok(written), Ok(printed)) => {
                 doubts::of_file(&format!("{shown}: "), &written, &printed)
             }
-            _ => Vec::new(),
+            _ => vec![format!("{shown}: its units could not be checked")],
         };
         Ok(Self {
             server: over(&file.server, &defaults.server)?,

@@ -19,13 +19,16 @@ const MOST_POINTS: usize = 3600 / INTERVAL.as_secs() as usize;
 
 const WRITES: [&str; 4] = ["put", "update", "delete", "transact_write"];
 /// The outcomes that a client has caused.
-const REFUSALS: [&str; 9] = [
+const REFUSALS: [&str; 12] = [
     "cancelled",
     "CONDITION_FAILED",
     "IDEMPOTENCY_MISMATCH",
     "INVALID_REQUEST",
     "PERMISSION_DENIED",
+    "TABLE_ALREADY_EXISTS",
     "TABLE_NOT_FOUND",
+    "TABLE_NOT_READY",
+    "TOO_FEW_NODES",
     "TRANSACTION_CANCELLED",
     "TRANSACTION_CONFLICT",
     "UNAUTHENTICATED",

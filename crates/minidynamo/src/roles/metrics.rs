@@ -267,6 +267,19 @@ fn add_router(text: &mut Exposition, metrics: &router::Metrics) {
             request.total,
         );
     }
+    for response in &metrics.responses {
+        text.add(
+            "minidynamo_responses_total",
+            "counter",
+            "Responses to all operations. A batch counts once. The outcome is `ok` or the cause of \
+             the error. Labels: `protocol` (dynamodb or grpc), `outcome`.",
+            &[
+                ("protocol", response.protocol),
+                ("outcome", response.outcome),
+            ],
+            response.count,
+        );
+    }
     for (name, help, value) in [
         (
             "minidynamo_requests_in_flight",
@@ -348,6 +361,25 @@ fn add_tables(text: &mut Exposition, tables: &[router::TableMetrics]) {
             &[table],
             metrics.failures,
         );
+        for (cause, count) in &metrics.errors {
+            text.add(
+                "minidynamo_table_errors_total",
+                "counter",
+                "Responses with an error to requests for the table. Labels: `table`, `cause`.",
+                &[table, ("cause", cause)],
+                count,
+            );
+        }
+        for (kind, units) in [("read", metrics.read_units), ("write", metrics.write_units)] {
+            text.add(
+                "minidynamo_table_capacity_units_total",
+                "counter",
+                "Capacity units that requests for the table and its indexes have consumed, as rate \
+                 limits count them. Labels: `table`, `kind` (read or write).",
+                &[table, ("kind", kind)],
+                units,
+            );
+        }
         text.histogram(
             "minidynamo_table_request_seconds",
             "Duration of requests for a table's items, including the wait for their turn. An item \

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
+use tokio::io::AsyncReadExt as _;
 use tokio::process::Command;
 
 use crate::dev::disk_use;
@@ -123,6 +124,40 @@ async fn on_disk_it_is_small_and_a_confirmed_write_survives_a_kill() {
     }
     let data = disk_use(&folder.join(format!("minidynamo-local-{port}")));
     assert!((1..=16 << 20).contains(&data), "{data}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn its_log_names_a_policy_as_not_enforced_and_a_slow_request_by_its_id() {
+    let directory = Directory::of_this_test();
+    let flags = "-inMemory --port 0 --slow-requests 0.01ms";
+    let mut local = local(&directory, &directory.path().join("project"), flags);
+    local.start().await;
+    let http = Http::of(&local);
+    let arn = create_people(&http).await["TableArn"].take();
+    let denial =
+        json!({"Effect": "Deny", "Principal": "*", "Action": "dynamodb:Scan", "Resource": "*"});
+    let request = json!({"ResourceArn": arn, "Policy": json!({"Statement": denial}).to_string()});
+    let stored = http.call("PutResourcePolicy", request, "").await;
+    assert!(stored["RevisionId"].is_string(), "{stored}");
+
+    let mut response = String::new();
+    let mut stream = http.send("Scan", &json!({"TableName": "people"}), "").await;
+    stream.read_to_string(&mut response).await.unwrap();
+    let mut headers = response.lines();
+    let id = headers.find_map(|it| it.strip_prefix("x-amzn-requestid: "));
+    let expected = [
+        "is stored, but not enforced",
+        &format!("request_id={:?}", id.unwrap()),
+    ];
+    eventually("the log has both", WITHIN, || async {
+        let log = local.stderr();
+        expected
+            .iter()
+            .all(|it| log.contains(it))
+            .then_some(())
+            .ok_or(log)
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -136,6 +136,18 @@ async fn metrics_of_routers_and_data_nodes() {
             7,
         ),
         (r#"table_failures_total{part="router",table="people"}"#, 0),
+        (
+            r#"table_errors_total{part="router",table="people",cause="client"}"#,
+            0,
+        ),
+        (
+            r#"table_capacity_units_total{part="router",table="people",kind="write"}"#,
+            5,
+        ),
+        (
+            r#"responses_total{part="router",protocol="grpc",outcome="client"}"#,
+            1,
+        ),
         (r#"shards{part="router"}"#, 2),
         (r#"expected_replicas{part="router"}"#, 6),
         (

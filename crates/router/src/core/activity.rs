@@ -29,6 +29,7 @@ use self::load::{Load, Window, slot_at};
 use self::series::{AllSeries, Series, TableMetrics};
 use self::sketch::{Sampler, Sketch};
 use crate::core::directory::Directory;
+use crate::core::responses::Cause;
 
 /// What a request reads or writes.
 #[derive(Clone, Copy)]
@@ -103,6 +104,18 @@ impl Activity {
         }
     }
 
+    /// Counts a response with an error for a table, if that exists.
+    pub(crate) fn count_error(&self, table: &str, cause: Cause) {
+        if self.directory.snapshot().by_name(table).is_none() {
+            return;
+        }
+        let mut counter = self.counter(None, Instant::now());
+        let counts = &mut *counter.counts;
+        let table = counts.tables.entry(table.into()).or_default();
+        let series = counts.series.of(&mut table.series, counter.slot);
+        series.count_error(cause);
+    }
+
     fn sample(&self, target: Target<'_>, slot: u64, load: Load, weight: u64) {
         let Some((table, shard)) = self.shard_of(target) else {
             return;
@@ -165,7 +178,7 @@ pub(crate) struct Counter<'a> {
 }
 
 impl Counter<'_> {
-    pub(crate) fn count(&mut self, target: Target<'_>, load: Load) {
+    pub(crate) fn count(&mut self, target: Target<'_>, load: Load, units: f64) {
         let (activity, counts, slot) = (self.activity, &mut *self.counts, self.slot);
         if let Some(key) = self.key {
             match counts.access_keys.get_mut(key) {
@@ -187,7 +200,7 @@ impl Counter<'_> {
             None => counts.tables.entry(target.table.into()).or_default(),
         };
         *table.recent.at(slot) += load;
-        counts.series.count(&mut table.series, load, slot);
+        counts.series.of(&mut table.series, slot).count(load, units);
         if let Some(weight) = counts.sampler.weight(slot, load.work) {
             let sample = || activity.sample(target, slot, load, weight);
             MutexGuard::unlocked(&mut self.counts, sample);

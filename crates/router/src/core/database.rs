@@ -62,6 +62,7 @@ use crate::core::health::Health;
 use crate::core::metrics::{Metrics, Requests};
 use crate::core::options::Options;
 use crate::core::own_writes::OwnWrites;
+use crate::core::responses::Responses;
 use crate::core::serving;
 use crate::core::session::Sessions;
 use crate::core::tables::describe;
@@ -81,6 +82,7 @@ pub(crate) struct Database {
     pub(crate) memory: Arc<Memory>,
     pub(crate) health: watch::Sender<Health>,
     pub(crate) requests: Requests,
+    pub(crate) responses: Responses,
     pub(crate) activity: Activity,
     pub(crate) insecure: Insecure,
     /// See [`serving`].
@@ -131,6 +133,7 @@ impl Database {
             memory,
             health: watch::Sender::new(Health::starting()),
             requests: Requests::default(),
+            responses: Responses::default(),
             insecure: Insecure::default(),
             reach: serving::Reach::new(),
             indexes_lag: AtomicBool::new(false),
@@ -167,6 +170,7 @@ impl Database {
             splitting_shards,
             oversized_shards,
             requests: self.requests.show(),
+            responses: self.responses.show(),
             tables: self.activity.metrics(),
             scheduler: self.options.environment.scheduler.counts(),
             in_flight: self.data_nodes.pool.operations(),

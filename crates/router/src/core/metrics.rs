@@ -12,12 +12,15 @@ use tokio::time::Instant;
 use crate::core::activity::series::TableMetrics;
 use crate::core::background::report::TableBackups;
 use crate::core::background::trigger_health::TriggerHealth;
+use crate::core::responses::ResponseMetrics;
 
 /// What a router reports for monitoring.
 #[derive(Debug, Clone)]
 pub struct Metrics {
     /// The requests since the start, by operation.
     pub requests: Vec<RequestMetrics>,
+    /// The responses since the start.
+    pub responses: Vec<ResponseMetrics>,
     /// The requests by table.
     pub tables: Vec<TableMetrics>,
     /// The queues in which requests wait for their turn.
@@ -80,7 +83,7 @@ pub(crate) enum Kind {
     ReadStream,
     TransactGet,
     TransactWrite,
-    /// The HTTP server has refused it, for example for lack of memory or for its signature.
+    /// It has failed outside an operation on items, for example for its signature or its JSON.
     Refused,
 }
 

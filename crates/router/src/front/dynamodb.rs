@@ -28,6 +28,7 @@ mod stream;
 mod sts;
 mod sync_id;
 mod table;
+mod table_names;
 mod wakes;
 
 use std::sync::Arc;
@@ -43,9 +44,11 @@ use crate::core::access::keyring::Grant;
 use crate::core::access::visit::{Operation, Visit};
 use crate::core::database::Database;
 use crate::core::database::call::{Call, Caller};
+use crate::core::responses::Failed;
 use crate::work::triggers::Triggers;
 use controls::Controls;
 use controls::traffic::{Attempt, Ending};
+use error::Failure;
 use retries::Retries;
 
 /// See the [module](self).
@@ -90,6 +93,15 @@ impl<'a> Context<'a> {
     }
 }
 
+/// One request of HTTP/1, while it is executed.
+struct Exchange {
+    /// For the header `x-amzn-requestid`.
+    id: server::RequestId,
+    ending: Ending,
+    /// `None` after a success, and after an error that came before the operation began.
+    failed: Option<Failed>,
+}
+
 impl Service {
     pub(crate) fn new(database: Arc<Database>, triggers: Arc<Triggers>) -> Self {
         Self {
@@ -119,7 +131,7 @@ impl Service {
         head: &http::request::Parts,
         (sent, body): (&[u8], &[u8]),
         deadline: Instant,
-        ending: &mut Ending,
+        exchange: &mut Exchange,
     ) -> Result<Vec<u8>, Error> {
         let request = Json::parse(body)?;
         let operation = operation_of(head)?;
@@ -128,6 +140,7 @@ impl Service {
         let visit = Visit::new(options, grant, peer.peer(), Operation::Dynamodb(operation))
             .on(peer, retries::is_retry(&head.headers))
             .since(deadline - server::TIMEOUT)
+            .with_id(&exchange.id)
             .secure(peer.is_encrypted());
         let region = Region::of_request(&head.headers, head.uri.query().unwrap_or_default());
         let controls = self.controls.as_ref();
@@ -146,17 +159,24 @@ impl Service {
             region,
             attempt: attempt.as_deref(),
         };
-        let result = self.run(&request, &context).await;
+        let mut result = self.run(&request, &context).await;
         visit.end(match &result {
             Ok(_) => Outcome::Ok,
             Err(it) if it.error.exception == Exception::InternalServer => Outcome::Unknown,
             Err(_) => Outcome::Failed,
         });
-        let mut result = result.map_err(|failure| failure.error);
         if let Some(attempt) = context.attempt {
-            (result, *ending) = attempt.end(result);
+            let (shown, ending) = attempt.end(result.map_err(|failure| failure.error));
+            if let Some(reason) = ending.provoked_error {
+                self.database.count_refusal(&visit, None, reason);
+            }
+            result = shown.map_err(Failure::from);
+            exchange.ending = ending;
         }
-        result
+        result.map_err(|failure| {
+            exchange.failed = Some(failed(&failure, &request, operation, &visit));
+            failure.error
+        })
     }
 
     /// The access key that has signed a request with this body. `None`: every key is accepted.
@@ -207,6 +227,23 @@ impl Service {
     fn has_keys(&self) -> bool {
         self.database.options.access.keyring.is_some()
     }
+}
+
+/// How the metrics count the failure of an operation.
+pub(crate) fn failed(
+    failure: &Failure,
+    request: &Json<'_>,
+    operation: OperationName,
+    visit: &Visit,
+) -> Failed {
+    let mut failed = Failed::from(&failure.error).during(visit);
+    if let Some(cause) = &failure.cause {
+        failed.reason = cause.reason;
+    }
+    if failed.steps.tables.is_empty() {
+        failed.steps.tables = table_names::named(operation, request).into_iter().collect();
+    }
+    failed
 }
 
 fn operation_of(head: &http::request::Parts) -> Result<OperationName, Error> {

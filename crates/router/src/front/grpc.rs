@@ -5,6 +5,7 @@ mod backup_store;
 pub(crate) mod batch_get;
 pub(crate) mod batch_put;
 pub(crate) mod call;
+mod counting;
 pub(crate) mod create_table;
 pub(crate) mod delete;
 pub(crate) mod delete_table;

@@ -24,6 +24,8 @@ mod operate;
 mod operators;
 mod partiql;
 mod policies;
+mod resource_policies;
+mod responses;
 mod rights;
 mod security;
 mod sts;

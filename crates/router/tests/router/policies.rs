@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use api::{Reason, v1};
 use client::Consistency;
-use dynamodb::OperationName;
 use dynamodb::access::{KeyFiles, Right};
 use environment::Connection;
 use futures::StreamExt as _;
@@ -16,7 +15,9 @@ use serde_json::{Value, json};
 use v1::key_value_client::KeyValueClient;
 
 use crate::rights::triggers::{self as lambda, MAPPINGS, Teams};
-use crate::rights::{WITHOUT_TABLE, exchange, samples, send, signed_request, start_with};
+use crate::rights::{
+    WITHOUT_TABLE, exchange, offered_operations, samples, send, signed_request, start_with,
+};
 use crate::security::{LIST, TOP, basic, call, client, routes, sample, transaction};
 use crate::support::cluster::Cluster;
 use crate::support::{eventually, now_millis};
@@ -118,7 +119,7 @@ async fn every_operation_is_refused_without_an_allow_and_with_a_deny() {
         ("denied", "with an explicit deny in an identity-based"),
     ] {
         let user = format!("User: arn:aws:iam::000000000000:user/{key} is not authorized");
-        for operation in OperationName::ALL.iter().map(|it| it.name()) {
+        for operation in offered_operations() {
             let mut answers = Vec::new();
             for table in ["existing", "missing"] {
                 let (right, requests) = if WITHOUT_TABLE.contains(&operation) {
@@ -154,7 +155,7 @@ async fn a_policy_can_allow_every_operation_that_needs_no_operator() {
     }
     let listed = send(&router, "all", "ListTables", &json!({})).await;
     assert_eq!(listed["TableNames"], json!(["existing"]));
-    let operations = OperationName::ALL.iter().map(|it| it.name());
+    let operations = offered_operations();
     let mut operations: Vec<_> = operations
         .filter(|it| !WITHOUT_TABLE.contains(it))
         .collect();

@@ -39,6 +39,13 @@ pub const WITHOUT_TABLE: [&str; 5] = [
     "ListTables",
 ];
 
+/// The operations of a cluster.
+pub fn offered_operations() -> impl Iterator<Item = &'static str> + Clone {
+    let all = OperationName::ALL.iter();
+    all.filter(|it| !it.changes_resource_policy())
+        .map(|it| it.name())
+}
+
 /// Valid requests of an operation for this table, and the right that they need.
 #[allow(clippy::too_many_lines)] // A list of cases.
 pub fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
@@ -219,7 +226,7 @@ fn tables_that_are_not_checked_are_noticed() {
 #[tokio::test]
 async fn rights_hold_for_every_operation() {
     let (_cluster, router) = start().await;
-    let operations = OperationName::ALL.iter().map(|it| it.name());
+    let operations = offered_operations();
     for operation in operations.clone() {
         let response = send(&router, "nobody", operation, &json!({})).await;
         assert!(

@@ -23,14 +23,28 @@ The label `operation` is `get`, `put`, `update`, `delete`, `query`, `scan`, `sea
 `read_stream`, `transact_get`, `transact_write` or `refused`. [Errors](errors.md) lists the reasons \
 that appear as `outcome`.
 
-`refused` counts the requests that lack TLS, a key or a permission, or exceed a key's limit. On \
-DynamoDB's port, it also counts those refused for their size, their signature, a stalled upload or \
-lack of memory. The errors that [controls](controls.md) provoke count too.";
+`refused` counts each error that no other operation has counted. Examples are a wrong signature, a \
+missing permission, an invalid request, a missing table, and a failed `CreateTable`. The errors that \
+[controls](controls.md) provoke count too.
+
+An error has one of these *causes*. For a cancelled transaction, the first refused item decides.
+
+| cause | errors |
+|---|---|
+| `client` | an invalid request, a missing table or index, a wrong key, a missing permission |
+| `condition` | a failed condition |
+| `conflict` | a transaction was using the item |
+| `throttling` | overload, a key's limit, a full disk |
+| `server` | status 500: no leader or majority, no ZooKeeper, an unknown outcome |";
 
 const TABLES: &str = "Tables
 
 At each router, up to 100 tables have their own label. The rest share `table=\"(other)\"`. A table \
-frees its label when it is deleted, or after 10 minutes without requests if another table needs one.";
+frees its label when it is deleted, or after 10 minutes without requests if another table needs one.
+
+A missing table has no label. A failed transaction is an error of each of its tables. A call of gRPC \
+with an invalid key or value is an error of none. The tables of a `TransactGetItems` share its units \
+by their numbers of items.";
 
 const TRIGGERS: &str = "Triggers
 

@@ -4,6 +4,8 @@ The SDK's model says what exists. Each member and operation in it must be used h
 So a setting that the server learns fails the drill until it is used, and from then on it is compared.
 """
 
+import json
+
 import botocore.session
 
 MODEL = botocore.session.get_session().get_service_model("dynamodb")
@@ -13,6 +15,7 @@ ALL = {"ProjectionType": "ALL"}
 UNITS = {"ReadCapacityUnits": 7, "WriteCapacityUnits": 8}
 ON_DEMAND = {"MaxReadRequestUnits": 70, "MaxWriteRequestUnits": 80}
 WARM = {"ReadUnitsPerSecond": 13000, "WriteUnitsPerSecond": 5000}
+POLICY = {"Statement": {"Effect": "Deny", "Principal": "*", "Action": "dynamodb:Get*", "Resource": "*"}}
 
 
 def keys(*names):
@@ -110,6 +113,8 @@ def changes(site):
         yield "UpdateContributorInsights", {"TableName": "orders", "ContributorInsightsAction": "ENABLE"}
         replicas = {"ReplicaUpdates": [{"Create": {"RegionName": "eu-west-1"}}], "MultiRegionConsistency": "EVENTUAL"}
         yield "UpdateTable", {"TableName": "orders"} | replicas
+        for arn in "TableArn", "LatestStreamArn":
+            yield "PutResourcePolicy", {"ResourceArn": site.describe("orders")[arn], "Policy": json.dumps(POLICY)}
 
 
 def example(shape):
@@ -144,6 +149,9 @@ def apply_all(site):
     for operation, request in changes(site):
         site.ok(operation, request)
         used |= {operation, *request}
+    if "PutResourcePolicy" in used:
+        # It is the same setting, as a member of CreateTable.
+        used.add("ResourcePolicy")
     orders = site.describe("orders")
     source = {"EventSourceArn": orders["LatestStreamArn"].replace(":local:", ":eu-west-1:")}
     disabled = {"FunctionName": "mail", "Enabled": False, "StartingPosition": "TRIM_HORIZON"}
@@ -178,6 +186,7 @@ def read_all(site):
         if arn := described.get("LatestStreamArn"):
             found[f"stream of {name}"] = site.ok("DescribeStream", {"StreamArn": arn})
             found[f"stream's tags of {name}"] = site.ok("ListTagsOfResource", {"ResourceArn": arn})
+            found[f"stream's policy of {name}"] = site.call("GetResourcePolicy", {"ResourceArn": arn})
         indexes = described.get("GlobalSecondaryIndexes", []) + described.get("LocalSecondaryIndexes", [])
         for index in [None] + [it["IndexName"] for it in indexes]:
             found[f"items of {name} {index}"] = site.ok("Scan", {"TableName": name, "IndexName": index})

@@ -19,6 +19,7 @@ use super::keyring::Grant;
 use super::limits::{Bucket, Use};
 use crate::core::activity::slow::Trace;
 use crate::core::options::Options;
+use crate::core::responses::FailedSteps;
 
 /// What a client has asked for.
 pub(crate) enum Operation {
@@ -72,6 +73,7 @@ pub(crate) struct Visit {
     grant: Option<Arc<Grant>>,
     pub(crate) operation: Operation,
     pub(crate) reads: Mutex<Reads>,
+    pub(crate) failed_steps: Mutex<FailedSteps>,
     pub(crate) applicant: Applicant,
     audit: Option<Audit>,
     /// Only for a caller with policies.
@@ -136,6 +138,7 @@ impl Visit {
             grant,
             operation,
             reads: Mutex::default(),
+            failed_steps: Mutex::default(),
             applicant: Applicant::default(),
             audit,
         }
@@ -148,6 +151,7 @@ impl Visit {
             grant: None,
             operation,
             reads: Mutex::default(),
+            failed_steps: Mutex::default(),
             applicant: Applicant::default(),
             audit: None,
             policies: None,
@@ -164,6 +168,14 @@ impl Visit {
     pub(crate) fn since(mut self, arrived: Instant) -> Self {
         if let Some(trace) = &mut self.trace {
             trace.arrived = arrived;
+        }
+        self
+    }
+
+    /// For a request whose response has this id.
+    pub(crate) fn with_id(mut self, id: &[u8]) -> Self {
+        if let Some(trace) = &mut self.trace {
+            trace.request_id = Some(String::from_utf8_lossy(id).into_owned());
         }
         self
     }
@@ -189,6 +201,13 @@ impl Visit {
         if let Some(trace) = &self.trace {
             trace.queued(wait);
         }
+    }
+
+    /// Notes that the metrics have counted a failed step of the request, on these tables.
+    pub(crate) fn note_failed_step<'t>(&self, tables: impl IntoIterator<Item = &'t str>) {
+        let mut steps = self.failed_steps.lock();
+        steps.any = true;
+        steps.tables.extend(tables.into_iter().map(str::to_owned));
     }
 
     pub(crate) fn key_id(&self) -> Option<&str> {

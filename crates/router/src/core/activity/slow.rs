@@ -52,6 +52,8 @@ impl SlowLog {
 pub(crate) struct Trace {
     log: Arc<SlowLog>,
     pub(crate) arrived: Instant,
+    /// Only DynamoDB's protocol has one.
+    pub(crate) request_id: Option<String>,
     steps: Mutex<Steps>,
 }
 
@@ -74,6 +76,7 @@ impl Trace {
         Self {
             log: Arc::clone(log),
             arrived: Instant::now(),
+            request_id: None,
             steps: Mutex::default(),
         }
     }
@@ -124,6 +127,7 @@ impl Trace {
             steps = steps.count,
             failed = steps.failed,
             skipped,
+            request_id = self.request_id.as_deref(),
             "slow request"
         );
     }

@@ -23,7 +23,7 @@ mod wire;
 use std::sync::Arc;
 
 use ::dynamodb::units;
-use api::Error;
+use api::{Error, Reason};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use model::{Consistency, Write};
@@ -121,6 +121,8 @@ struct Line<'a, T> {
     ended: Option<Instant>,
     /// `None` unless it has succeeded.
     bytes: Option<usize>,
+    /// The capacity units that it has consumed.
+    units: f64,
 }
 
 impl Database {
@@ -269,6 +271,9 @@ impl<'a, T> Bill<'a, T> {
         let begun = Instant::now();
         let line = |(position, subject): (usize, Subject<'a>)| {
             let mut admitted = subject.check();
+            if let (Err(error), Some(visit)) = (&admitted, call.caller.visit()) {
+                database.count_refusal(visit, None, error.reason);
+            }
             if admitted.is_ok() && !call.is_free {
                 admitted = database.check_rate(call, subject.uses());
             }
@@ -282,6 +287,7 @@ impl<'a, T> Bill<'a, T> {
                 ended: admitted.is_err().then_some(begun),
                 result: admitted.err().map(Err),
                 bytes: None,
+                units: 0.0,
             }
         };
         Self {
@@ -313,10 +319,14 @@ impl<'a, T> Line<'a, T> {
 
     fn end(&mut self, call: Call<'_>, result: Attempted<T>, now: Instant) {
         let subject = self.subject;
+        self.units = match &result {
+            _ if call.is_free => 0.0,
+            Ok((_, used)) => subject.units(used),
+            Err(error) if error.reason == Reason::ConditionFailed => subject.least_units(),
+            Err(_) => 0.0,
+        };
         if let Ok((_, used)) = &result {
-            charge(call, subject, || {
-                subject.units(used) - subject.least_units()
-            });
+            charge(call, subject, || self.units - subject.least_units());
             self.bytes = used.bytes;
         }
         if let Some(bytes) = result

@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 
-use api::Reason;
 use coordination::records::RouterSecurity;
 use environment::Connection;
 
@@ -11,7 +10,6 @@ use crate::core::access::audit::{Entry, Outcome};
 use crate::core::access::keyring::Keyring;
 use crate::core::access::{Demands, revoked};
 use crate::core::directory::unavailable;
-use crate::core::metrics::Kind;
 
 impl Database {
     /// Whether a request may come over this connection.
@@ -27,10 +25,8 @@ impl Database {
         }
     }
 
-    /// Counts and records a request that has not shown a valid key. `id` is the key that it names.
+    /// Records a request that has not shown a valid key. `id` is the key that it names.
     pub(crate) fn turn_away(&self, peer: Option<SocketAddr>, operation: &str, id: Option<&str>) {
-        let reason = Reason::Unauthenticated;
-        self.requests.begin(Kind::Refused).end(Some(reason));
         let access = &self.options.access;
         if let Some(log) = &access.audit_log {
             // An unknown id may be a secret in the wrong place.

@@ -28,7 +28,6 @@ use crate::core::access::limits::Use;
 use crate::core::access::visit::Visit;
 use crate::core::admin::Admin;
 use crate::core::directory::{Routes, Snapshot, TableEntry, not_found};
-use crate::core::metrics::Kind;
 use crate::core::tables::list::TablePage;
 use crate::core::tables::{describe, list};
 
@@ -128,7 +127,7 @@ impl Database {
         table: Option<&str>,
         right: Right,
     ) -> Result<(), Error> {
-        self.check(call, |visit| visit.demand(right, table))
+        self.check(call, table, |visit| visit.demand(right, table))
     }
 
     /// The same for a table that may be hidden.
@@ -145,16 +144,19 @@ impl Database {
 
     /// Fails while the caller's key is in debt. Only the beginning of an operation checks this.
     pub(crate) fn check_rate(&self, call: Call<'_>, of: Use) -> Result<(), Error> {
-        self.check(call, |visit| visit.check_rate(of))
+        self.check(call, None, |visit| visit.check_rate(of))
     }
 
     fn check(
         &self,
         call: Call<'_>,
+        table: Option<&str>,
         rule: impl FnOnce(&Visit) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let checked = call.caller.visit().map_or(Ok(()), rule);
-        checked.inspect_err(|error| self.requests.begin(Kind::Refused).end(Some(error.reason)))
+        let Some(visit) = call.caller.visit() else {
+            return Ok(());
+        };
+        rule(visit).inspect_err(|error| self.count_refusal(visit, table, error.reason))
     }
 
     /// Opens an available table, for operations on its items.

@@ -21,7 +21,6 @@ use super::gate::{may_be_hidden, needed, owners};
 use crate::core::access::clearance::Judged;
 use crate::core::access::visit::Visit;
 use crate::core::directory::TableEntry;
-use crate::core::metrics::Kind;
 use crate::core::tables::describe;
 
 impl Database {
@@ -129,9 +128,9 @@ impl Database {
     }
 
     fn note_denial(&self, visit: &Visit, need: &Need, denial: &Denial) {
-        visit.deny(need.table.as_ref().map(TableName::as_str), denial);
-        let reason = Some(Reason::PermissionDenied);
-        self.requests.begin(Kind::Refused).end(reason);
+        let table = need.table.as_ref().map(TableName::as_str);
+        visit.deny(table, denial);
+        self.count_refusal(visit, table, Reason::PermissionDenied);
     }
 
     /// Whether a list may show something. It goes by the router's copy, and is not audited.

@@ -3,6 +3,8 @@
 use ::dynamodb::{Error, Exception};
 use api::Reason;
 
+use crate::core::responses::{Cause, Failed};
+
 /// Why an operation has failed.
 #[derive(Debug, Clone)]
 pub(crate) struct Failure {
@@ -46,6 +48,67 @@ impl From<api::Error> for Failure {
             error: translate(cause.clone()),
             cause: Some(Box::new(cause)),
         }
+    }
+}
+
+impl From<&Error> for Failed {
+    fn from(error: &Error) -> Self {
+        let mut failed = Self::from(reason_of(&error.exception));
+        match &error.exception {
+            Exception::TransactionInProgress => failed.cause = Cause::Conflict,
+            Exception::TransactionCanceled(reasons) => {
+                let first = reasons.iter().map(|it| it.code).find(|it| *it != "None");
+                failed.cause = first.map_or(Cause::Server, cause_of_cancellation);
+            }
+            _ => {}
+        }
+        failed
+    }
+}
+
+fn cause_of_cancellation(code: &str) -> Cause {
+    match code {
+        "ConditionalCheckFailed" | "DuplicateItem" => Cause::Condition,
+        "TransactionConflict" => Cause::Conflict,
+        "ThrottlingError" | "ProvisionedThroughputExceeded" | "RequestLimitExceeded" => {
+            Cause::Throttling
+        }
+        _ => Cause::Client,
+    }
+}
+
+/// For the errors of other services on this port.
+pub(super) fn reason_of_status(status: u16) -> Reason {
+    match status {
+        403 => Reason::PermissionDenied,
+        429 => Reason::Overloaded,
+        500.. => Reason::OutcomeUnknown,
+        _ => Reason::InvalidRequest,
+    }
+}
+
+/// The closest of our reasons.
+pub(crate) fn reason_of(exception: &Exception) -> Reason {
+    match exception {
+        Exception::ResourceNotFound | Exception::TableNotFound => Reason::TableNotFound,
+        Exception::ResourceInUse | Exception::TableAlreadyExists => Reason::TableAlreadyExists,
+        Exception::TableInUse => Reason::TableNotReady,
+        Exception::LimitExceeded => Reason::TooFewNodes,
+        Exception::ConditionalCheckFailed { .. } | Exception::DuplicateItem => {
+            Reason::ConditionFailed
+        }
+        Exception::TransactionConflict => Reason::TransactionConflict,
+        Exception::TransactionCanceled(_) => Reason::TransactionCancelled,
+        Exception::IdempotentParameterMismatch => Reason::IdempotencyMismatch,
+        Exception::Throttling | Exception::Throttled(..) => Reason::Overloaded,
+        Exception::AccessDenied => Reason::PermissionDenied,
+        Exception::UnrecognizedClient
+        | Exception::ExpiredToken
+        | Exception::InvalidSignature
+        | Exception::MissingAuthenticationToken
+        | Exception::IncompleteSignature => Reason::Unauthenticated,
+        Exception::InternalServer | Exception::TransactionInProgress => Reason::OutcomeUnknown,
+        _ => Reason::InvalidRequest,
     }
 }
 

@@ -10,13 +10,13 @@ mod transaction;
 
 use ::dynamodb::cost::{Cost, Wanted};
 use ::dynamodb::units::{self, WriteEnd};
-use ::dynamodb::{Error, index};
+use ::dynamodb::{Error, Exception, index};
 use items::EncodedItem;
 use model::{Consistency, Key, RequestId, Response, VersionedValue, Write, Written};
 use tokio::time::Instant;
 
 use super::controls::traffic::{Access, Attempt, Part};
-use super::error::Failure;
+use super::error::{Failure, reason_of};
 use super::{Context, Service};
 use crate::core::data_nodes::unexpected_response;
 use crate::core::database::Database;
@@ -58,6 +58,18 @@ impl<'a> Executor<'a> {
     /// Encodes a response from what was read.
     pub(super) async fn encode<T>(self, response: impl FnOnce() -> T) -> T {
         self.database().encode(self.context.call, response).await
+    }
+
+    /// Counts the statements of a batch that could not be planned. The gate has counted those that
+    /// it denied.
+    pub(super) fn count_invalid<'e>(self, errors: impl Iterator<Item = &'e Error>) {
+        let Some(visit) = self.context.call.caller.visit() else {
+            return;
+        };
+        for error in errors.filter(|it| it.exception != Exception::AccessDenied) {
+            let reason = reason_of(&error.exception);
+            self.database().count_refusal(visit, None, reason);
+        }
     }
 
     fn database(self) -> &'a Database {

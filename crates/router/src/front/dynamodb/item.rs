@@ -94,6 +94,7 @@ async fn statements(
     let plans: Vec<Result<_, _>> = plans.collect();
     BatchExecuteStatement::refuse_duplicates(plans.iter().flatten().map(|it| (it.0, &it.2)))?;
     let outcomes = executor.run_all(&plans, batch.wanted).await?;
+    executor.count_invalid(plans.iter().filter_map(|it| it.as_ref().err()));
     Ok(executor.encode(|| batch.response(&outcomes)).await)
 }
 

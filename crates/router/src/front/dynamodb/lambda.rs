@@ -11,10 +11,12 @@ use serde_json::{Map, Value};
 use tokio::time::Instant;
 
 use super::Service;
+use super::error::reason_of_status;
 use super::server::TARGET;
 use crate::core::access::audit::Outcome;
 use crate::core::access::visit::{Operation, Visit};
 use crate::core::database::call::{Call, Caller};
+use crate::core::responses::Failed;
 use crate::work::triggers::calls::{self, Action};
 
 const LIST_PARAMETERS: [&str; 4] = ["EventSourceArn", "FunctionName", "Marker", "MaxItems"];
@@ -25,12 +27,16 @@ const UNKNOWN: &str = "Of Lambda's calls, Mini-DynamoDB has only those for event
 pub(super) struct Refusal {
     pub(super) name: &'static str,
     pub(super) error: Error,
+    pub(super) failed: Failed,
 }
 
 impl From<Error> for Refusal {
     fn from(error: Error) -> Self {
-        let name = error.exception.name();
-        Self { name, error }
+        Self {
+            name: error.exception.name(),
+            failed: reason_of_status(error.exception.status()).into(),
+            error,
+        }
     }
 }
 
@@ -44,6 +50,7 @@ impl From<::dynamodb::Error> for Refusal {
         };
         Self {
             name: error.exception.name(),
+            failed: Failed::from(&error),
             error: Error::new(exception, error.message),
         }
     }
@@ -140,6 +147,10 @@ impl Service {
             Err(error) if error.exception == Exception::Service => Outcome::Unknown,
             Err(_) => Outcome::Failed,
         });
-        Ok((action.status(), result?))
+        let body = result.map_err(Refusal::from).map_err(|refusal| Refusal {
+            failed: refusal.failed.during(&visit),
+            ..refusal
+        })?;
+        Ok((action.status(), body))
     }
 }

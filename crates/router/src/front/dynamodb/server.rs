@@ -44,18 +44,18 @@ use tokio_util::task::TaskTracker;
 use tonic::transport::server::Connected as _;
 use watchdog::tasks::spawn_owned;
 
-use super::Service;
 use super::compression::Compression;
 use super::controls::traffic::Ending;
 use super::controls::{self, interface};
+use super::error::reason_of_status;
 use super::grpc_port::GRPC_PORT_HEADER;
 use super::idle::{Activity, Watched};
 use super::lambda::{self, Refusal};
-use super::{other_services, sts, wakes};
+use super::{Exchange, Service, other_services, sts, wakes};
 use crate::core::access::USE_TLS;
 use crate::core::access::sources::Sources;
-use crate::core::metrics::Kind;
 use crate::core::options::DynamoDb;
+use crate::core::responses::{Failed, Protocol};
 use crate::core::serving::CUT_OFF;
 
 /// The longest body that DynamoDB accepts, in bytes. It holds before and after unpacking.
@@ -85,6 +85,13 @@ const DAMAGED: &str = "The body is not compressed as its Content-Encoding says";
 const INCOMPLETE: &str = "The body of the request arrived too slowly or ended early. Send it again";
 
 type HttpResponse = Response<Full<Bytes>>;
+
+/// 52 capital letters and digits, as in AWS. Clients write it to their logs.
+pub(super) type RequestId = [u8; 52];
+
+/// Marks a response that the metrics leave out: to a health check, a preflight or a control.
+#[derive(Clone)]
+struct Uncounted;
 
 /// Marks a response that a test wants to lose.
 #[derive(Clone)]
@@ -136,6 +143,7 @@ async fn serve_connection(client: Arc<Client>, socket: Socket, stop: Cancellatio
         async move {
             let response = respond(&client.service, &client.options, &client.peer, request).await;
             client.activity.set_has_request(false);
+            count(&client.service, &response);
             match response.extensions().get::<Lost>() {
                 // After an error, hyper closes the connection.
                 Some(Lost) => Err(std::io::Error::from(std::io::ErrorKind::ConnectionAborted)),
@@ -171,7 +179,7 @@ async fn respond(
     request: Request<Body>,
 ) -> HttpResponse {
     if interface::is_addressed(request.uri(), request.headers()) {
-        return Box::pin(control(service, options, peer, request)).await;
+        return uncounted(Box::pin(control(service, options, peer, request)).await);
     }
     let is_lambda = lambda::is_addressed(request.uri(), request.headers())
         || lambda::is_list_operation(request.headers());
@@ -184,7 +192,6 @@ async fn respond(
         && let Err(refusal) = check(&options.sources, request.headers(), request.uri())
     {
         let error = Error::new(Exception::AccessDenied, refusal.advice(options.is_local));
-        count_refusal(service, Reason::PermissionDenied);
         // Without the headers below, a web page can't even read the refusal.
         return refused(StatusCode::FORBIDDEN, &error);
     }
@@ -196,7 +203,7 @@ async fn respond(
     let has_form = request.method() == Method::POST
         || request.method() == Method::GET && !is_probe && request.uri().query().is_some();
     let mut response = match *request.method() {
-        Method::OPTIONS => preflight(is_lambda),
+        Method::OPTIONS => uncounted(preflight(is_lambda)),
         _ if is_lambda => Box::pin(call_lambda(service, peer, request)).await,
         _ if has_form && sts::is_addressed(request.uri(), request.headers()) => {
             Box::pin(call_sts(service, peer, request)).await
@@ -211,7 +218,7 @@ async fn respond(
         // read it, so an open connection would keep their process alive.
         Method::GET | Method::HEAD if options.is_local && !is_probe => {
             let error = Error::new(Exception::MissingAuthenticationToken, SEND_POST);
-            closing(refused(StatusCode::BAD_REQUEST, &error))
+            uncounted(closing(refused(StatusCode::BAD_REQUEST, &error)))
         }
         Method::GET | Method::HEAD => {
             let mut response = health(service, &request);
@@ -219,7 +226,7 @@ async fn respond(
             if let Some(answer) = port.answer(request.headers(), peer.peer(), options.is_local) {
                 response.headers_mut().insert(GRPC_PORT_HEADER, answer);
             }
-            response
+            uncounted(response)
         }
         _ => {
             let error = Error::new(Exception::UnknownOperation, SEND_POST);
@@ -263,11 +270,11 @@ fn json(status: StatusCode, mut headers: HeaderMap, checksum: u32, body: Bytes) 
     headers.insert(&CHECKSUM, checksum.into());
     let mut response = plain(status, body);
     *response.headers_mut() = headers;
-    with_request_id(response)
+    response
 }
 
-fn with_request_id(mut response: HttpResponse) -> HttpResponse {
-    if let Ok(id) = HeaderValue::from_bytes(&request_id()) {
+fn with_request_id(mut response: HttpResponse, id: &RequestId) -> HttpResponse {
+    if let Ok(id) = HeaderValue::from_bytes(id) {
         response.headers_mut().insert(&REQUEST_ID, id);
     }
     response
@@ -282,25 +289,43 @@ fn closing(mut response: HttpResponse) -> HttpResponse {
 fn refused(status: StatusCode, error: &Error) -> HttpResponse {
     let body = error.body();
     let checksum = crc32fast::hash(&body);
-    json(status, HeaderMap::new(), checksum, body.into())
+    let response = json(status, HeaderMap::new(), checksum, body.into());
+    failing(with_request_id(response, &request_id()), error.into())
 }
 
 fn for_other_service(answer: other_services::Answer) -> HttpResponse {
     let mut response = plain(answer.status, answer.body);
     let kind = HeaderValue::from_static(answer.content_type);
     response.headers_mut().insert(CONTENT_TYPE, kind);
-    with_request_id(response)
+    with_request_id(response, &request_id())
 }
 
 fn unknown_protocol() -> HttpResponse {
     let body = "<UnknownOperationException/>\n";
-    with_request_id(plain(StatusCode::NOT_FOUND, body))
+    with_request_id(plain(StatusCode::NOT_FOUND, body), &request_id())
 }
 
-/// Counts a request that did not reach the database, which counts all others.
-fn count_refusal(service: &Service, reason: Reason) {
-    let requests = &service.database.requests;
-    requests.begin(Kind::Refused).end(Some(reason));
+fn uncounted(mut response: HttpResponse) -> HttpResponse {
+    response.extensions_mut().insert(Uncounted);
+    response
+}
+
+/// Tells the metrics more about an error than its status does.
+fn failing(mut response: HttpResponse, failed: Failed) -> HttpResponse {
+    response.extensions_mut().insert(failed);
+    response
+}
+
+/// Each response passes here.
+fn count(service: &Service, response: &HttpResponse) {
+    let extensions = response.extensions();
+    if extensions.get::<Uncounted>().is_some() {
+        return;
+    }
+    let status = response.status();
+    let by_status = (!status.is_success()).then(|| reason_of_status(status.as_u16()).into());
+    let failed = extensions.get::<Failed>().or(by_status.as_ref());
+    service.database.count_response(Protocol::Dynamodb, failed);
 }
 
 fn health(service: &Service, request: &Request<Body>) -> HttpResponse {
@@ -352,13 +377,18 @@ async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>)
     if !service.database.admits(peer) {
         service.turn_away(peer, &parts);
         let error = Error::new(Exception::AccessDenied, USE_TLS);
-        return closing(refused(StatusCode::FORBIDDEN, &error));
+        let response = closing(refused(StatusCode::FORBIDDEN, &error));
+        return failing(response, Reason::Unauthenticated.into());
     }
     if !has_json(&parts.headers) {
         return unknown_protocol();
     }
     let held = Held::new(Arc::clone(&service.database.memory), Arc::clone(peer));
-    let mut ending = Ending::default();
+    let mut exchange = Exchange {
+        id: request_id(),
+        ending: Ending::default(),
+        failed: None,
+    };
     let result = match receive(service, peer, &parts, body, &held).await {
         Ok((sent, unpacked)) => {
             let body: &[u8] = unpacked.as_ref().unwrap_or(&sent);
@@ -367,36 +397,33 @@ async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>)
                 let packed = unpacked.as_ref().map_or(0, |_| sent.len());
                 if tree + 2 * body.len() + packed > service.database.memory.share() {
                     // It would never fit, so the client must not repeat it.
-                    count_refusal(service, Reason::InvalidRequest);
                     Err(Error::validation(TOO_MANY_VALUES))
                 } else if held.grow(tree) {
                     let _inside = service.enter().await;
                     let deadline = Instant::now() + TIMEOUT;
                     let bodies = (&sent[..], body);
                     service
-                        .execute(peer, &parts, bodies, deadline, &mut ending)
+                        .execute(peer, &parts, bodies, deadline, &mut exchange)
                         .await
                 } else {
-                    Err(overloaded(service, NO_MEMORY))
+                    Err(overloaded(NO_MEMORY))
                 }
             });
             service.database.decoding(body.len(), request).await
         }
         Err(Unread::TooLong) => {
-            count_refusal(service, Reason::InvalidRequest);
-            return closing(with_request_id(plain(StatusCode::PAYLOAD_TOO_LARGE, "")));
+            let response = plain(StatusCode::PAYLOAD_TOO_LARGE, "");
+            return closing(with_request_id(response, &exchange.id));
         }
-        Err(Unread::NoMemory) => Err(overloaded(service, NO_MEMORY)),
-        Err(Unread::Broken) => Err(overloaded(service, INCOMPLETE)),
-        Err(Unread::Damaged) => {
-            count_refusal(service, Reason::InvalidRequest);
-            Err(Error::serialization(DAMAGED))
-        }
+        Err(Unread::NoMemory) => Err(overloaded(NO_MEMORY)),
+        Err(Unread::Broken) => Err(overloaded(INCOMPLETE)),
+        Err(Unread::Damaged) => Err(Error::serialization(DAMAGED)),
         Err(Unread::Unsigned(error)) => Err(error),
     };
     let (status, body) = match result {
         Ok(body) => (StatusCode::OK, body),
         Err(error) => {
+            exchange.failed.get_or_insert_with(|| (&error).into());
             let status = StatusCode::from_u16(error.status());
             (
                 status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR),
@@ -405,9 +432,13 @@ async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>)
         }
     };
     let checksum = crc32fast::hash(&body);
-    let mut response = json(status, parts.headers, checksum, held.answer(body.into()));
-    ending.wait().await;
-    if ending.closes_connection {
+    let response = json(status, parts.headers, checksum, held.answer(body.into()));
+    let mut response = with_request_id(response, &exchange.id);
+    if let Some(failed) = exchange.failed {
+        response = failing(response, failed);
+    }
+    exchange.ending.wait().await;
+    if exchange.ending.closes_connection {
         response.extensions_mut().insert(Lost);
     }
     response
@@ -429,29 +460,30 @@ async fn call_lambda(
                     .lambda(peer, &parts, &body, Instant::now() + TIMEOUT)
                     .await
             }
-            Err(Unread::TooLong) => {
-                count_refusal(service, Reason::InvalidRequest);
-                Err(crate::work::triggers::calls::too_long().into())
-            }
-            Err(Unread::NoMemory) => Err(overloaded(service, NO_MEMORY).into()),
-            Err(_) => Err(overloaded(service, INCOMPLETE).into()),
+            Err(Unread::TooLong) => Err(crate::work::triggers::calls::too_long().into()),
+            Err(Unread::NoMemory) => Err(overloaded(NO_MEMORY).into()),
+            Err(_) => Err(overloaded(INCOMPLETE).into()),
         }
     } else {
         service.turn_away(peer, &parts);
-        Err(Error::new(Exception::AccessDenied, USE_TLS).into())
+        Err(Refusal {
+            failed: Reason::Unauthenticated.into(),
+            ..Error::new(Exception::AccessDenied, USE_TLS).into()
+        })
     };
-    let (status, body, exception) = match result {
-        Ok((status, body)) => (status, body, None),
-        Err(Refusal { name, error }) => (error.exception.status(), error.body(), Some(name)),
+    let (status, body) = match &result {
+        Ok((status, body)) => (*status, body.clone()),
+        Err(Refusal { error, .. }) => (error.exception.status(), error.body()),
     };
     let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let mut response = plain(status, held.answer(body.into()));
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    if let Some(name) = exception {
-        headers.insert("x-amzn-errortype", HeaderValue::from_static(name));
+    if let Err(refusal) = result {
+        headers.insert("x-amzn-errortype", HeaderValue::from_static(refusal.name));
+        response = failing(response, refusal.failed);
     }
-    with_request_id(response)
+    with_request_id(response, &request_id())
 }
 
 /// Executes one of STS's calls.
@@ -467,7 +499,8 @@ async fn call_sts(
             Ok(body) => plain(StatusCode::OK, body),
             Err(fault) => {
                 let status = StatusCode::from_u16(fault.code.status());
-                plain(status.unwrap_or(StatusCode::BAD_REQUEST), fault.body(&id))
+                let response = plain(status.unwrap_or(StatusCode::BAD_REQUEST), fault.body(&id));
+                failing(response, sts::reason_of(fault.code).into())
             }
         };
         let headers = response.headers_mut();
@@ -479,19 +512,19 @@ async fn call_sts(
     };
     if !service.database.admits(peer) {
         service.turn_away(peer, &parts);
-        return closing(xml(Err(Fault::new(Code::AccessDenied, USE_TLS))));
+        let response = closing(xml(Err(Fault::new(Code::AccessDenied, USE_TLS))));
+        return failing(response, Reason::Unauthenticated.into());
     }
     let held = Held::new(Arc::clone(&service.database.memory), Arc::clone(peer));
     let most = ::dynamodb::sts::MAX_BODY_BYTES;
     let body = match read_up_to(most, body, &held).await {
         Ok(body) => body,
         Err(Unread::TooLong) => {
-            count_refusal(service, Reason::InvalidRequest);
             let message = format!("The form is longer than {most} bytes");
             return closing(xml(Err(Fault::new(Code::Validation, message))));
         }
-        Err(Unread::NoMemory) => return xml(Err(overloaded(service, NO_MEMORY).into())),
-        Err(_) => return xml(Err(overloaded(service, INCOMPLETE).into())),
+        Err(Unread::NoMemory) => return xml(Err(overloaded(NO_MEMORY).into())),
+        Err(_) => return xml(Err(overloaded(INCOMPLETE).into())),
     };
     let form = sts::parameters(&parts, &body);
     let Some(action) = Action::of(&form) else {
@@ -545,8 +578,7 @@ async fn control(
 }
 
 /// Refuses a request with an error that all SDKs repeat.
-fn overloaded(service: &Service, message: &str) -> Error {
-    count_refusal(service, Reason::Overloaded);
+fn overloaded(message: &str) -> Error {
     Error::new(Exception::Throttling, message)
 }
 
@@ -561,8 +593,7 @@ fn has_json(headers: &HeaderMap) -> bool {
     })
 }
 
-/// 52 capital letters and digits, as in AWS. Clients write it to their logs.
-fn request_id() -> [u8; 52] {
+fn request_id() -> RequestId {
     let mut random = [0_u8; 52];
     rand::fill(&mut random[..]);
     random.map(|byte| b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"[usize::from(byte % 32)])

@@ -53,6 +53,9 @@ impl Service {
         context: &Context<'_>,
     ) -> Result<Vec<u8>, Failure> {
         let call = context.call;
+        if context.operation.changes_resource_policy() && !self.stores_policies() {
+            return Err(context.operation.unsupported().into());
+        }
         self.steps(json, context).await.map_err(|failure| {
             // An invalid request does not reach the gate, but a missing right comes first. Policies
             // are asked only about valid requests.

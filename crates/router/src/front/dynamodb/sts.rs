@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use ::dynamodb::permission::{Circumstances, Denial};
 use ::dynamodb::sts::{self, Action, Code, Fault, Form, Session, WebToken};
+use api::Reason;
 use environment::Connection;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::request::Parts;
@@ -130,6 +131,23 @@ impl Service {
             is_secure: peer.is_encrypted(),
             now_millis: self.database.now_millis(),
         }
+    }
+}
+
+/// The closest of our reasons, for the metrics.
+pub(super) fn reason_of(code: Code) -> Reason {
+    match code {
+        Code::Validation | Code::PackedPolicyTooLarge => Reason::InvalidRequest,
+        Code::AccessDenied => Reason::PermissionDenied,
+        Code::Throttling => Reason::Overloaded,
+        Code::InvalidIdentityToken
+        | Code::ExpiredIdentityToken
+        | Code::IdpCommunication
+        | Code::ExpiredToken
+        | Code::InvalidClientTokenId
+        | Code::SignatureDoesNotMatch
+        | Code::MissingAuthenticationToken
+        | Code::IncompleteSignature => Reason::Unauthenticated,
     }
 }
 

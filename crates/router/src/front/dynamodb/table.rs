@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ::dynamodb::access::Right;
 use ::dynamodb::request::OnTables;
+use ::dynamodb::resource_policy::{self, ChangePolicy};
 use ::dynamodb::table::{
     self, CreateTable, ListInsights, ListTables, Sizes, UpdateInsights, UpdateTable, Zones, global,
     response_in,
@@ -13,6 +14,7 @@ use ::dynamodb::tags::{self, Resource, Tags};
 use ::dynamodb::{Error, Exception, OperationName, Region, constant, expiry, off};
 use api::Reason;
 use model::{CollectTree as _, Consistency, Features, Level, Table, TableName, TableState};
+use tracing::warn;
 
 use super::error::Failure;
 use super::{Context, Service};
@@ -26,6 +28,10 @@ use crate::work::backups::deletion::HELD_BY_BACKUP;
 use crate::work::delete_table;
 
 type Change<'a, T> = &'a (dyn Fn(&mut T) -> Result<(), Error> + Sync);
+
+fn warn_of_policy(table: &TableName) {
+    warn!(%table, "the resource policy is stored, but not enforced");
+}
 
 impl Service {
     pub(super) async fn administer(
@@ -90,9 +96,13 @@ impl Service {
                 off::describe(context.operation, index, &table.value)?
             }
             OnTables::GetResourcePolicy(resource, arn) => {
-                self.existing(call, &resource.table).await?;
-                return Err(off::no_policy(arn).into());
+                let table = self.existing(call, &resource.table).await?;
+                if !self.stores_policies() {
+                    return Err(resource_policy::not_found(arn).into());
+                }
+                resource_policy::get(&resource, arn, &table.value, now())?
             }
+            OnTables::ChangePolicy(change) => self.change_policy(&change, call).await?,
             OnTables::LegacyGlobalTable(name) => {
                 let right = context.operation.right();
                 self.database.permit(call, Some(name.as_str()), right)?;
@@ -123,6 +133,10 @@ impl Service {
         call: Call<'_>,
     ) -> Result<String, Failure> {
         let (name, mut features) = (new.name, new.features);
+        let has_policy = resource_policy::has_any(&new.settings);
+        if has_policy && !self.stores_policies() {
+            return Err(resource_policy::unsupported().into());
+        }
         if self.find(call, &name, Right::Admin).await?.is_some() {
             return Err(table::already_exists(&name).into());
         }
@@ -145,6 +159,9 @@ impl Service {
             Reason::TableAlreadyExists => Failure::from(table::already_exists(&name)),
             _ => error.into(),
         })?;
+        if has_policy {
+            warn_of_policy(&name);
+        }
         if !options.is_some_and(|it| it.is_local) {
             (created.state, created.features) = (TableState::Creating, new.features);
         }
@@ -210,11 +227,34 @@ impl Service {
         if !options.is_some_and(|it| it.is_local) {
             self.database
                 .permit(call, Some(name.as_str()), Right::Admin)?;
-            return Err(off::no_insights().into());
+            return Err(OperationName::UpdateContributorInsights
+                .unsupported()
+                .into());
         }
         let change = |table: &mut Table| update.apply(table);
         self.change(name, &change, &table::not_found, call).await?;
         Ok(update.response())
+    }
+
+    /// With access keys, a user could take a stored policy for a guard.
+    pub(super) fn stores_policies(&self) -> bool {
+        let options = self.database.options.dynamodb.as_ref();
+        options.is_some_and(|it| it.is_local) && !self.has_keys()
+    }
+
+    async fn change_policy(
+        &self,
+        policy: &ChangePolicy,
+        call: Call<'_>,
+    ) -> Result<String, Failure> {
+        let name = &policy.resource.table;
+        let now_millis = self.database.now_millis();
+        let change = |table: &mut Table| policy.apply(table, now_millis);
+        let (old, new) = self.change(name, &change, &table::not_found, call).await?;
+        if policy.is_put() {
+            warn_of_policy(name);
+        }
+        Ok(policy.response(&old.value, &new.value, now_millis)?)
     }
 
     fn update_table(&self, update: &UpdateTable, table: &mut Table) -> Result<(), Error> {

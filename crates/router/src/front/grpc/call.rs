@@ -7,18 +7,35 @@ use model::limits::MAX_MESSAGE_BYTES;
 use tokio::time::Instant;
 use tonic::{Code, Request, Response, Status};
 
-use super::{Services, sender};
+use super::{Services, counting, sender};
 use crate::core::access::audit::Outcome;
 use crate::core::access::visit::{Operation, Visit};
 use crate::core::database::call::{Call, Caller};
+use crate::core::responses::Failed;
 
 /// An operation whose sender is known.
 pub(super) struct Accepted {
     pub(super) visit: Visit,
-    pub(super) deadline: Instant,
+    deadline: Instant,
+    /// Set by an operation whose error does not tell the metrics enough.
+    pub(super) failed: Option<Failed>,
 }
 
 impl Accepted {
+    pub(super) fn new(visit: Visit, deadline: Instant) -> Self {
+        Self {
+            visit,
+            deadline,
+            failed: None,
+        }
+    }
+
+    /// How the metrics count this error of the operation.
+    pub(super) fn failed_with(&self, error: &Error) -> Failed {
+        let known = self.failed.clone();
+        known.unwrap_or_else(|| Failed::from(error).during(&self.visit))
+    }
+
     /// The client repeats failed operations itself, so the call does not wait for a leader.
     pub(super) fn call(&self) -> Call<'_> {
         Call {
@@ -35,7 +52,10 @@ impl Accepted {
             Err(error) if error.reason.certainly_not_applied() => Outcome::Failed,
             Err(_) => Outcome::Unknown,
         });
-        Ok(Response::new(result?))
+        result.map(Response::new).map_err(|error| {
+            let failed = self.failed_with(&error);
+            counting::status(error, failed)
+        })
     }
 }
 
@@ -56,7 +76,7 @@ impl Services {
         let sender = sender::of(&request)?;
         let visit = sender.visit(&self.database, Operation::Call(sender.route.clone()))?;
         let deadline = Instant::now() + time;
-        Ok((request.into_inner(), Accepted { visit, deadline }))
+        Ok((request.into_inner(), Accepted::new(visit, deadline)))
     }
 }
 

@@ -10,8 +10,8 @@ use api::{Error, Reason};
 
 use super::call::Accepted;
 use crate::core::access::visit::Operation;
-use crate::front::dynamodb::error::Failure;
-use crate::front::dynamodb::{Context, Service};
+use crate::front::dynamodb::error::{Failure, reason_of};
+use crate::front::dynamodb::{Context, Service, failed};
 use crate::work::backups::deletion::HELD_BY_BACKUP;
 use crate::work::triggers::calls::{self, Action};
 
@@ -40,6 +40,9 @@ pub(super) async fn dynamodb(
     accepted.visit.operation = Operation::Dynamodb(operation);
     let context = Context::tunnelled(operation, accepted.call());
     let body = service.run(&json, &context).await;
+    if let Err(failure) = &body {
+        accepted.failed = Some(failed(failure, &json, operation, &accepted.visit));
+    }
     let body = body.map_err(|failure| ours(failure, operation.right()));
     let body = body.map_err(|error| located(error, operation, &json))?;
     Ok(DynamodbResponse { body: body.into() })
@@ -68,26 +71,14 @@ fn ours(failure: Failure, right: Right) -> Error {
 
 /// An error of DynamoDB's protocol as one of ours.
 fn named(error: ::dynamodb::Error, right: Right) -> Error {
-    let reason = match error.exception {
-        Exception::ResourceNotFound | Exception::TableNotFound => Reason::TableNotFound,
-        Exception::ResourceInUse | Exception::TableAlreadyExists => Reason::TableAlreadyExists,
-        Exception::TableInUse => Reason::TableNotReady,
-        Exception::LimitExceeded => Reason::TooFewNodes,
-        Exception::ConditionalCheckFailed { .. } | Exception::DuplicateItem => {
-            Reason::ConditionFailed
+    match reason_of(&error.exception) {
+        _ if error.exception == Exception::InternalServer && right == Right::Read => {
+            Error::new(Reason::NoQuorum, error.message)
         }
-        Exception::TransactionConflict => Reason::TransactionConflict,
-        Exception::TransactionCanceled(_) => Reason::TransactionCancelled,
-        Exception::IdempotentParameterMismatch => Reason::IdempotencyMismatch,
-        Exception::Throttling => Reason::Overloaded,
-        Exception::AccessDenied => Reason::PermissionDenied,
-        Exception::InternalServer if right == Right::Read => Reason::NoQuorum,
-        Exception::InternalServer | Exception::TransactionInProgress => {
-            return Error::outcome_unknown(error.message);
-        }
-        _ => return Error::invalid("body", error),
-    };
-    Error::new(reason, error.message)
+        Reason::OutcomeUnknown => Error::outcome_unknown(error.message),
+        Reason::InvalidRequest => Error::invalid("body", error),
+        reason => Error::new(reason, error.message),
+    }
 }
 
 /// An error of Lambda's calls as one of ours. The detail `exception` has its name.

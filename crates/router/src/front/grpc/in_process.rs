@@ -25,6 +25,7 @@ use crate::core::access::keyring::Holder;
 use crate::core::access::visit::Operation;
 use crate::core::database::Database;
 use crate::core::database::call::{Call, Caller};
+use crate::core::responses::Protocol;
 use crate::front::dynamodb::controls::Controls;
 
 /// What the generated clients of gRPC take in place of a connection.
@@ -132,7 +133,11 @@ impl InProcess {
         headers: &HeaderMap,
     ) -> Result<Option<Holder>, Error> {
         let request = add_sender(connection, headers)(Request::default());
-        Sender::new(&request).identify(&self.database, "")
+        let holder = Sender::new(&request).identify(&self.database, "");
+        holder.inspect_err(|error| {
+            let failed = error.into();
+            self.database.count_response(Protocol::Grpc, Some(&failed));
+        })
     }
 }
 

@@ -32,9 +32,10 @@ use watchdog::tasks::spawn_owned;
 
 use super::call::{Accepted, no_memory};
 use super::sender::Sender;
-use super::{delete, get, put, transact_get, transact_put};
+use super::{counting, delete, get, put, transact_get, transact_put};
 use crate::core::access::visit;
 use crate::core::database::Database;
+use crate::core::responses::Protocol;
 
 /// With this many running operations the router stops reading from the stream, including
 /// cancellations. Callers that respect the limit never reach it. One more message may be read just
@@ -125,7 +126,8 @@ impl<S> Results<S> {
         let correlation = operation.correlation;
         let bytes = operation.encoded_len() + OPERATION_BYTES;
         if !self.has_room(bytes) {
-            results.push(result(correlation, Err(no_memory())));
+            let error = refused(&self.database, no_memory());
+            results.push(result(correlation, Err(error)));
             return;
         }
         let (database, sender) = (Arc::clone(&self.database), Arc::clone(&self.sender));
@@ -248,7 +250,13 @@ impl<S: Stream<Item = Result<OperateRequest, Status>> + Unpin> Stream for Result
             // Cancel all running operations: the stream has failed, so their results can't be sent.
             self.requests = None;
             self.running.clear();
-            return Poll::Ready(Some(Err(super::call::named(status))));
+            let status = super::call::named(status);
+            // A client that has left gets no response.
+            if Error::try_from(&status).is_ok() {
+                let failed = counting::failed_with(&status);
+                self.database.count_response(Protocol::Grpc, Some(&failed));
+            }
+            return Poll::Ready(Some(Err(status)));
         }
         self.gather(context, &mut results);
         let closing = self.requests.is_some() && self.begins_to_close(context);
@@ -275,6 +283,23 @@ fn check_number(request: &OperateRequest) -> Result<(), Error> {
     Ok(())
 }
 
+/// Counts the result of an operation that has not begun.
+fn refused(database: &Database, error: Error) -> Error {
+    database.count_response(Protocol::Grpc, Some(&(&error).into()));
+    error
+}
+
+/// Counts the result of an operation that has begun.
+fn counted(
+    database: &Database,
+    accepted: &Accepted,
+    result: Result<ResultKind, Error>,
+) -> Result<ResultKind, Error> {
+    let failed = result.as_ref().err().map(|it| accepted.failed_with(it));
+    database.count_response(Protocol::Grpc, failed.as_ref());
+    result
+}
+
 async fn carry_out(
     database: Arc<Database>,
     sender: Arc<Sender>,
@@ -282,10 +307,8 @@ async fn carry_out(
     deadline: Instant,
 ) -> Result<ResultKind, Error> {
     let Some(question) = question else {
-        return Err(Error::invalid(
-            "kind",
-            "the operation is missing, or this version does not support it",
-        ));
+        let message = "the operation is missing, or this version does not support it";
+        return Err(refused(&database, Error::invalid("kind", message)));
     };
     let name = match question {
         OperationKind::Get(_) => "Get",
@@ -294,24 +317,28 @@ async fn carry_out(
         OperationKind::TransactPut(_) => "TransactPut",
         OperationKind::TransactGet(_) => "TransactGet",
     };
-    let visit = sender.visit(&database, visit::Operation::Streamed(name))?;
-    let accepted = Accepted { visit, deadline };
+    let visit = sender.visit(&database, visit::Operation::Streamed(name));
+    let accepted = Accepted::new(visit.map_err(|it| refused(&database, it))?, deadline);
     let call = accepted.call();
-    Ok(match question {
-        OperationKind::Get(request) => ResultKind::Get(get::get(&database, request, call).await?),
-        OperationKind::Put(request) => ResultKind::Put(put::put(&database, request, call).await?),
-        OperationKind::Delete(request) => {
-            ResultKind::Delete(delete::delete(&database, request, call).await?)
+    let result = match question {
+        OperationKind::Get(it) => get::get(&database, it, call).await.map(ResultKind::Get),
+        OperationKind::Put(it) => put::put(&database, it, call).await.map(ResultKind::Put),
+        OperationKind::Delete(it) => {
+            let response = delete::delete(&database, it, call).await;
+            response.map(ResultKind::Delete)
         }
-        OperationKind::TransactPut(request) => {
+        OperationKind::TransactPut(it) => {
             let put = async move {
-                transact_put::transact_put(&database, request, accepted.call()).await
+                let response = transact_put::transact_put(&database, it, accepted.call()).await;
+                counted(&database, &accepted, response.map(ResultKind::TransactPut))
             };
             let put = AbortOnDropHandle::new(spawn_owned(put));
-            ResultKind::TransactPut(put.await.map_err(Error::outcome_unknown)??)
+            return put.await.map_err(Error::outcome_unknown)?;
         }
-        OperationKind::TransactGet(request) => {
-            ResultKind::TransactGet(transact_get::transact_get(&database, request, call).await?)
+        OperationKind::TransactGet(it) => {
+            let response = transact_get::transact_get(&database, it, call).await;
+            response.map(ResultKind::TransactGet)
         }
-    })
+    };
+    counted(&database, &accepted, result)
 }

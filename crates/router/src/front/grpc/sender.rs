@@ -24,7 +24,7 @@ use crate::core::access::visit::{Operation, Visit};
 use crate::core::access::{Demands, USE_TLS};
 use crate::core::database::Database;
 
-const HEALTH: &str = "/grpc.health.v1.Health/";
+pub(super) const HEALTH: &str = "/grpc.health.v1.Health/";
 
 const NO_KEY: &str = "this router needs an access key: set MINIDYNAMO_KEY=ID:SECRET or --certs \
                       DIR, or send the header `authorization: Basic …`";

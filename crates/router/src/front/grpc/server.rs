@@ -22,6 +22,7 @@ use tower::util::MapResponse;
 
 use super::Services;
 use super::call::{no_memory, oversize};
+use super::counting::Counting;
 use super::sender::Authenticate;
 use crate::core::database::Database;
 use crate::core::health::Health;
@@ -39,11 +40,13 @@ const MAX_CANCELLED_STREAMS: usize = MAX_CONCURRENT_STREAMS as usize;
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
+pub(super) const OPERATE: &str = "/minidynamo.v1.KeyValue/Operate";
+
 /// How the size and memory of messages are limited.
 const MESSAGES: MessageLimits = MessageLimits {
     longest: MAX_MESSAGE_BYTES,
     streams: &[
-        "/minidynamo.v1.KeyValue/Operate",
+        OPERATE,
         "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
         "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
     ],
@@ -115,24 +118,28 @@ pub(super) fn routes(services: &Services) -> Routes {
         .add_service(ClusterServer::new(services.clone()))
 }
 
-/// What each call passes before it reaches a service: the check of its key, then the limits.
+/// What each call passes before it reaches a service: the count of its response, the check of its
+/// key, then the limits.
 #[derive(Clone)]
 pub(super) struct Checks(pub(super) Arc<Database>);
 
 type NameOversize = fn(http::Response<Body>) -> http::Response<Body>;
 
 impl<S> Layer<S> for Checks {
-    type Service = Authenticate<<Messages as Layer<MapResponse<S, NameOversize>>>::Service>;
+    type Service =
+        Counting<Authenticate<<Messages as Layer<MapResponse<S, NameOversize>>>::Service>>;
 
     fn layer(&self, inner: S) -> Self::Service {
         let messages = Messages {
             memory: Arc::clone(&self.0.memory),
             limits: MESSAGES,
         };
-        Authenticate {
+        let inner = Authenticate {
             database: Arc::clone(&self.0),
             inner: messages.layer(MapResponse::new(inner, name_oversize as NameOversize)),
-        }
+        };
+        let database = Arc::clone(&self.0);
+        Counting { database, inner }
     }
 }
 

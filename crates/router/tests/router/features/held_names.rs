@@ -5,11 +5,10 @@ use api::{Reason, v1};
 use coordination::records::Record as _;
 use coordination::tree::Node;
 use coordination::{ANY_VERSION, MultiOp, registry};
-use dynamodb::OperationName;
 use model::{Features, Table, TableState};
 
 use super::*;
-use crate::rights::{WITHOUT_TABLE, samples};
+use crate::rights::{WITHOUT_TABLE, offered_operations, samples};
 use crate::support::flaky::Flaky;
 use crate::support::reason;
 use crate::support::refusing::Refusing;
@@ -75,7 +74,7 @@ async fn no_operation_calls_a_lost_table_missing() {
     lose(&cluster, TABLE).await;
     until_recorded(&cluster, 1).await;
     let mut calls = Vec::new();
-    let operations = OperationName::ALL.iter().map(|it| it.name());
+    let operations = offered_operations();
     for operation in operations.filter(|it| !WITHOUT_TABLE.contains(it)) {
         for request in samples(operation, TABLE).1 {
             let router = &router;

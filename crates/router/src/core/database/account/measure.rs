@@ -5,8 +5,8 @@ use std::time::Duration;
 use model::{Key, KeyHash, Scan, Write};
 use tokio::time::Instant;
 
-use super::{Bill, Subject};
-use crate::core::access::limits::{Use, sent_bytes};
+use super::{Bill, Line, Subject};
+use crate::core::access::limits::{Use, sent_bytes, write_units};
 use crate::core::activity::load::Load;
 use crate::core::activity::{Counter, Part, Target};
 
@@ -22,7 +22,10 @@ impl<T> Drop for Bill<'_, T> {
         let mut counter = self.database.activity.counter(visit.key_id(), now);
         for line in &self.lines {
             let ended = line.ended.unwrap_or(now);
-            count(&mut counter, line.subject, line.bytes, ended - self.begun);
+            count(&mut counter, line, ended - self.begun);
+            if line.bytes.is_none() {
+                visit.note_failed_step(line.subject.tables());
+            }
             if let Some(trace) = &visit.trace {
                 let table = || counter.shared_name(line.subject.table());
                 trace.step(table, self.begun, ended, line.bytes.is_some());
@@ -31,8 +34,10 @@ impl<T> Drop for Bill<'_, T> {
     }
 }
 
-fn count(counter: &mut Counter<'_>, subject: Subject<'_>, read: Option<usize>, took: Duration) {
+fn count<T>(counter: &mut Counter<'_>, line: &Line<'_, T>, took: Duration) {
+    let Line { subject, units, .. } = *line;
     let table = subject.table();
+    let read = line.bytes;
     let written = |write: &Write| Load::of(Use::Write, read.map(|_| sent_bytes(write)), took);
     let (entries, part) = match subject {
         Subject::Get(_, key, _) => (None, Part::PartitionKey(&key.partition)),
@@ -47,17 +52,21 @@ fn count(counter: &mut Counter<'_>, subject: Subject<'_>, read: Option<usize>, t
             )
         }
         Subject::Changes(_, shard, _) => (None, Part::Shard(shard)),
-        Subject::Write(_, write) => return counter.count(item(table, &write.key), written(write)),
+        Subject::Write(_, write) => {
+            return counter.count(item(table, &write.key), written(write), units);
+        }
         Subject::TransactGet(keys) => {
             for (table, key) in keys {
-                let share = read.map(|bytes| bytes / keys.len());
-                counter.count(item(table.name(), key), Load::of(Use::Read, share, took));
+                let load = Load::of(Use::Read, read.map(|bytes| bytes / keys.len()), took);
+                counter.count(item(table.name(), key), load, units / keys.len() as f64);
             }
             return;
         }
         Subject::TransactWrite(writes, _) => {
+            let sent: f64 = writes.iter().map(|it| write_units(&it.1)).sum();
             for (table, write) in writes {
-                counter.count(item(table.name(), &write.key), written(write));
+                let share = units * write_units(write) / sent;
+                counter.count(item(table.name(), &write.key), written(write), share);
             }
             return;
         }
@@ -67,7 +76,7 @@ fn count(counter: &mut Counter<'_>, subject: Subject<'_>, read: Option<usize>, t
         entries,
         part,
     };
-    counter.count(target, Load::of(Use::Read, read, took));
+    counter.count(target, Load::of(Use::Read, read, took), units);
 }
 
 fn item<'a>(table: &'a str, key: &'a Key) -> Target<'a> {

@@ -75,6 +75,15 @@ impl<'a> Subject<'a> {
         }
     }
 
+    /// Some may be repeated.
+    pub(super) fn tables(self) -> Vec<&'a str> {
+        match self {
+            Self::TransactGet(keys) => keys.iter().map(|it| it.0.name()).collect(),
+            Self::TransactWrite(writes, _) => writes.iter().map(|it| it.0.name()).collect(),
+            _ => vec![self.table()],
+        }
+    }
+
     /// The number of its shard, if it is about one item.
     pub(super) fn shard_in(self, table: &Table) -> Option<u32> {
         let (Self::Get(_, key, _) | Self::Write(_, Write { key, .. })) = self else {

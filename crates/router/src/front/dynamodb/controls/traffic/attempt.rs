@@ -25,10 +25,10 @@ use crate::core::access::limits::Use;
 use crate::core::database::Database;
 use crate::core::database::call::{Call, Caller};
 use crate::core::database::gate::OpenTable;
-use crate::core::metrics::Kind;
 use crate::front::dynamodb::controls::Controls;
 use crate::front::dynamodb::error::Failure;
 use crate::front::dynamodb::stream::some_at_a_time;
+use crate::front::dynamodb::table_names;
 
 mod reads;
 mod tables;
@@ -99,6 +99,8 @@ impl State {
 pub(crate) struct Ending {
     delay: Option<(Duration, CancellationToken)>,
     pub(crate) closes_connection: bool,
+    /// The database does not see it, so the caller counts it.
+    pub(crate) provoked_error: Option<Reason>,
 }
 
 impl Ending {
@@ -146,7 +148,7 @@ impl Attempt<'_> {
         }
         match parts.first() {
             Some(first) => call.index = first.index.map(str::to_owned),
-            None => call.tables = tables::named(self.operation, request),
+            None => call.tables = table_names::named(self.operation, request),
         }
         let mut starts = ["ExclusiveStartKey", "NextToken"].into_iter();
         let subject = Subject {
@@ -346,7 +348,7 @@ impl Attempt<'_> {
             ..
         } = std::mem::take(&mut *self.state.lock());
         if !is_admitted {
-            call.tables = tables::named(self.operation, self.request);
+            call.tables = table_names::named(self.operation, self.request);
             call.index = tables::named_index(self.request);
         }
         if plan.loss.is_some() {
@@ -369,13 +371,9 @@ impl Attempt<'_> {
                 .add(line.clone(), plan.awaited.filter(|_| is_awaited));
             call.effects.push(line);
         }
-        // The database counts only its own outcomes.
-        if let Some(reason) = self.provoked_error(&plan) {
+        let provoked_error = self.provoked_error(&plan);
+        if provoked_error.is_some() {
             memory.provoked_errors += 1;
-            self.database
-                .requests
-                .begin(Kind::Refused)
-                .end(Some(reason));
         }
         memory.calls.add(call);
         if let Some(buckets) = &mut memory.buckets {
@@ -386,6 +384,7 @@ impl Attempt<'_> {
         let ending = Ending {
             delay: plan.delay.map(|it| (it, memory.cleared.clone())),
             closes_connection,
+            provoked_error,
         };
         (result, ending)
     }

@@ -1,25 +1,12 @@
 //! The tables of a request that has opened none for its items.
 
+use ::dynamodb::OperationName as Op;
 use ::dynamodb::json::Json;
-use ::dynamodb::partiql::ExecuteStatement;
-use ::dynamodb::{OperationName as Op, operation};
-use model::limits::{MAX_BATCH_ITEMS, MAX_TABLE_NAME_BYTES};
+use model::limits::MAX_TABLE_NAME_BYTES;
 
 use crate::core::database::Database;
 use crate::core::database::call::Call;
-
-/// The request may be invalid, so the names are limited.
-pub(super) fn named(operation: Op, request: &Json<'_>) -> Vec<String> {
-    if operation == Op::ExecuteStatement {
-        let statement = ExecuteStatement::parse(request).map(|it| it.statement.table);
-        return statement.into_iter().map(String::from).collect();
-    }
-    // No right depends on them.
-    #[expect(deprecated)]
-    let names = operation::tables(request).into_iter();
-    let names = names.filter(|it| it.len() <= MAX_TABLE_NAME_BYTES);
-    names.take(MAX_BATCH_ITEMS).collect()
-}
+use crate::front::dynamodb::table_names::named;
 
 pub(super) fn named_index(request: &Json<'_>) -> Option<String> {
     let name = request.get("IndexName")?.as_str().ok()?;
