@@ -131,6 +131,24 @@ impl OperationName {
         Self::named(name).ok_or_else(|| unknown(name))
     }
 
+    /// Whether it reads or writes items, or the records of a stream.
+    pub fn is_on_items(self) -> bool {
+        self.right() == Right::Write
+            || matches!(
+                self,
+                Self::BatchExecuteStatement
+                    | Self::BatchGetItem
+                    | Self::ExecuteStatement
+                    | Self::ExecuteTransaction
+                    | Self::GetItem
+                    | Self::GetRecords
+                    | Self::Query
+                    | Self::Scan
+                    | Self::SearchVectors
+                    | Self::TransactGetItems
+            )
+    }
+
     /// Whether only a server that [stores resource policies](crate::resource_policy) offers it.
     pub fn changes_resource_policy(self) -> bool {
         matches!(self, Self::PutResourcePolicy | Self::DeleteResourcePolicy)

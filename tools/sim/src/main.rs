@@ -75,6 +75,10 @@ pub(crate) struct Arguments {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
+    if !cfg!(target_os = "linux") {
+        eprintln!("the simulation needs Linux, where it can replace the clocks and random numbers");
+        return ExitCode::from(2);
+    }
     if let Err(complaint) = check(&arguments) {
         eprintln!("{complaint}");
         return ExitCode::from(2);

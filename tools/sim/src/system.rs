@@ -13,6 +13,8 @@
 //!
 //! # Caveats
 //!
+//! This works only on Linux, so the simulation refuses to run elsewhere.
+//!
 //! Some libraries take a random number once per process, or count in statics (tokio counts its
 //! runtimes). So a process must do only one run, on a thread that calls [`seed`] first.
 
@@ -40,6 +42,7 @@ pub fn set_time(micros: u64) {
 }
 
 /// Steele, Lea and Flood's SplitMix64.
+#[cfg(target_os = "linux")]
 fn next(state: u64) -> (u64, u64) {
     let state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let mut z = state;
@@ -48,6 +51,7 @@ fn next(state: u64) -> (u64, u64) {
     (state, z ^ (z >> 31))
 }
 
+#[cfg(target_os = "linux")]
 fn fill(bytes: &mut [u8]) -> bool {
     STATE
         .try_with(|cell| {
@@ -71,6 +75,7 @@ fn fill(bytes: &mut [u8]) -> bool {
 /// # Safety
 ///
 /// `buffer` must be valid for writes of `length` bytes.
+#[cfg(target_os = "linux")]
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, flags: u32) -> isize {
     if length > 0 {
@@ -94,6 +99,7 @@ unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, flags: u32) -> is
 /// # Safety
 ///
 /// `time` must be valid for a write.
+#[cfg(target_os = "linux")]
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_gettime(
     clock: libc::clockid_t,

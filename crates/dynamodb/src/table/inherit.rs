@@ -77,6 +77,8 @@ impl Omission {
 pub struct Site<'a> {
     /// `None` in `local`.
     pub zones: Option<Zones<'a>>,
+    /// Whether it takes resource policies.
+    pub stores_policies: bool,
     /// For a stream whose source has no shard age. Zero stands for none.
     pub stream_shard_age: Duration,
 }
@@ -147,7 +149,7 @@ pub fn inherit(
         Omission::Replicas.note(settings);
     }
     let default_age = Some(site.stream_shard_age.as_millis() as u64).filter(|it| *it > 0);
-    let keeps_policies = extent == Extent::All && site.zones.is_none();
+    let keeps_policies = extent == Extent::All && site.stores_policies;
     let stream = source.features.stream().map(|stream| {
         let Stream {
             id,
@@ -186,16 +188,19 @@ pub fn inherit(
 fn inherit_described(settings: &mut TableSettings, source: &TableSettings, site: &Site<'_>) {
     let described = &stored(source);
     let mut members = vec!["BillingModeSummary", backup::DECLINED];
+    let mut omits = false;
     if site.zones.is_none() {
-        members.extend([
-            insights::STORED,
-            encryption::DESCRIPTION,
-            resource_policy::OF_TABLE,
-        ]);
-    } else if !described[insights::STORED].is_null()
-        || described[encryption::DESCRIPTION]["SSEType"] == "KMS"
-        || resource_policy::has_any(source)
-    {
+        members.extend([insights::STORED, encryption::DESCRIPTION]);
+    } else {
+        omits |= !described[insights::STORED].is_null();
+        omits |= described[encryption::DESCRIPTION]["SSEType"] == "KMS";
+    }
+    if site.stores_policies {
+        members.push(resource_policy::OF_TABLE);
+    } else {
+        omits |= resource_policy::has_any(source);
+    }
+    if omits {
         Omission::LocalOnly.note(settings);
     }
     patch(settings, &backup::pick(described, &members));

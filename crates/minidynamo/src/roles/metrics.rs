@@ -365,7 +365,8 @@ fn add_tables(text: &mut Exposition, tables: &[router::TableMetrics]) {
             text.add(
                 "minidynamo_table_errors_total",
                 "counter",
-                "Responses with an error to requests for the table. Labels: `table`, `cause`.",
+                "Errors in response to requests for a table's items, and refusals for lack of a \
+                 permission. Labels: `table`, `cause`.",
                 &[table, ("cause", cause)],
                 count,
             );
@@ -374,8 +375,8 @@ fn add_tables(text: &mut Exposition, tables: &[router::TableMetrics]) {
             text.add(
                 "minidynamo_table_capacity_units_total",
                 "counter",
-                "Capacity units that requests for the table and its indexes have consumed, as rate \
-                 limits count them. Labels: `table`, `kind` (read or write).",
+                "Capacity units that requests for the table and its indexes have consumed. A write \
+                 may count only the bytes that it sends. Labels: `table`, `kind` (read or write).",
                 &[table, ("kind", kind)],
                 units,
             );

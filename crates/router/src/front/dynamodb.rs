@@ -240,7 +240,8 @@ pub(crate) fn failed(
     if let Some(cause) = &failure.cause {
         failed.reason = cause.reason;
     }
-    if failed.steps.tables.is_empty() {
+    // Tools describe every table, and would use up the labels.
+    if failed.steps.tables.is_empty() && operation.is_on_items() {
         failed.steps.tables = table_names::named(operation, request).into_iter().collect();
     }
     failed

@@ -103,6 +103,18 @@ fn requests() -> Vec<(&'static str, &'static str, Value, &'static str)> {
         ("admin", "PutItem", put(450_000), INVALID),
         (
             "admin",
+            "ExecuteTransaction",
+            json!({"TransactStatements": [{"Statement": "DELETE FROM existing WHERE other = 1"}]}),
+            INVALID,
+        ),
+        (
+            "admin",
+            "UpdateTable",
+            json!({"TableName": "existing"}),
+            "dynamodb client, refused INVALID_REQUEST",
+        ),
+        (
+            "admin",
             "PutItem",
             json!({"TableName": "existing", "Item": {}}),
             INVALID,

@@ -315,6 +315,7 @@ fn a_restored_table_gets_its_replicas_only_in_the_same_zones() {
     ] {
         let site = inherit::Site {
             zones: Some(in_zones(zones)),
+            stores_policies: false,
             stream_shard_age: std::time::Duration::ZERO,
         };
         let mut table = placed(&[0, 1, 2]);

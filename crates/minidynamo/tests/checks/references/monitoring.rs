@@ -27,7 +27,8 @@ that appear as `outcome`.
 missing permission, an invalid request, a missing table, and a failed `CreateTable`. The errors that \
 [controls](controls.md) provoke count too.
 
-An error has one of these *causes*. For a cancelled transaction, the first refused item decides.
+`minidynamo_responses_total` leaves out health checks, controls, and operations that the client has \
+cancelled. An error has one of these *causes*. For a cancelled transaction, the first refused item decides.
 
 | cause | errors |
 |---|---|

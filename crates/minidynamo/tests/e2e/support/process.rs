@@ -82,6 +82,7 @@ impl Process {
     }
 
     /// Otherwise a panic in its log fails the test.
+    #[cfg(target_os = "linux")]
     pub(crate) fn allow_panics(&mut self) {
         self.may_panic = true;
     }

@@ -321,12 +321,15 @@ impl<'a, T> Line<'a, T> {
         let subject = self.subject;
         self.units = match &result {
             _ if call.is_free => 0.0,
+            Ok((_, used)) if used.is_conflict => 0.0,
             Ok((_, used)) => subject.units(used),
             Err(error) if error.reason == Reason::ConditionFailed => subject.least_units(),
             Err(_) => 0.0,
         };
         if let Ok((_, used)) = &result {
-            charge(call, subject, || self.units - subject.least_units());
+            charge(call, subject, || {
+                subject.units(used) - subject.least_units()
+            });
             self.bytes = used.bytes;
         }
         if let Some(bytes) = result

@@ -277,6 +277,9 @@ fn transacted(
                 .map(|it| units::TRANSACTION * units::write(it.1.len()))
                 .sum();
             used.failure = Some(error.reason);
+            used.is_conflict = rejected
+                .as_ref()
+                .is_some_and(transaction::write::only_conflicts);
         }
     }
     Ok((versions, used))

@@ -251,6 +251,13 @@ fn reason_of(reason: Option<CancellationReason>) -> &'static str {
     }
 }
 
+/// Whether only other transactions were in the way.
+pub(crate) fn only_conflicts(rejected: &Rejected) -> bool {
+    let mut reasons = rejected.reasons.iter().flatten().peekable();
+    reasons.peek().is_some()
+        && reasons.all(|reason| *reason == CancellationReason::TransactionConflict)
+}
+
 /// The reason under which a cancelled transaction is counted.
 fn first_reason(reasons: &[Option<CancellationReason>], error: &Error) -> &'static str {
     let first = reasons.iter().flatten().next().copied();

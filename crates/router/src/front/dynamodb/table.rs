@@ -237,7 +237,7 @@ impl Service {
     }
 
     /// With access keys, a user could take a stored policy for a guard.
-    pub(super) fn stores_policies(&self) -> bool {
+    pub(crate) fn stores_policies(&self) -> bool {
         let options = self.database.options.dynamodb.as_ref();
         options.is_some_and(|it| it.is_local) && !self.has_keys()
     }

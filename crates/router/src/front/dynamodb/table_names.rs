@@ -1,7 +1,7 @@
 //! The tables that a request names, even if it is not valid.
 
 use ::dynamodb::json::Json;
-use ::dynamodb::partiql::ExecuteStatement;
+use ::dynamodb::partiql::{ExecuteStatement, ExecuteTransaction};
 use ::dynamodb::{OperationName as Op, operation};
 use model::limits::{MAX_BATCH_ITEMS, MAX_TABLE_NAME_BYTES};
 
@@ -10,6 +10,11 @@ pub(super) fn named(operation: Op, request: &Json<'_>) -> Vec<String> {
     if operation == Op::ExecuteStatement {
         let statement = ExecuteStatement::parse(request).map(|it| it.statement.table);
         return statement.into_iter().map(String::from).collect();
+    }
+    if operation == Op::ExecuteTransaction {
+        let transaction = ExecuteTransaction::parse(request);
+        let tables = transaction.iter().flat_map(ExecuteTransaction::tables);
+        return tables.map(ToString::to_string).collect();
     }
     // No right depends on them.
     #[expect(deprecated)]

@@ -251,8 +251,8 @@ impl<S: Stream<Item = Result<OperateRequest, Status>> + Unpin> Stream for Result
             self.requests = None;
             self.running.clear();
             let status = super::call::named(status);
-            // A client that has left gets no response.
-            if Error::try_from(&status).is_ok() {
+            // Only a broken connection is a source, and then the client gets no response.
+            if std::error::Error::source(&status).is_none() {
                 let failed = counting::failed_with(&status);
                 self.database.count_response(Protocol::Grpc, Some(&failed));
             }

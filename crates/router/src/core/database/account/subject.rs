@@ -36,6 +36,8 @@ pub(crate) struct Used {
     pub(crate) more_work: u64,
     /// Why the shards have refused it.
     pub(crate) failure: Option<Reason>,
+    /// A transaction has met only others. The router may repeat it, so its table counts no units.
+    pub(crate) is_conflict: bool,
 }
 
 impl Used {

@@ -40,6 +40,7 @@ impl Service {
         };
         let site = Site {
             zones: options.is_none_or(|it| !it.is_local).then_some(zones),
+            stores_policies: self.stores_policies(),
             stream_shard_age: admin.options.stream_shard_age,
         };
         let source = point.table.table(point.archive.table);

@@ -20,6 +20,7 @@ use crate::core::access::sources::{self, Sources};
 use crate::core::access::visit::{Operation, Visit};
 use crate::core::database::call::{Call, Caller};
 use crate::core::options::DynamoDb;
+use crate::core::responses::Protocol;
 
 const PREFIX: &str = "/_minidynamo/";
 /// The longest request.
@@ -132,14 +133,21 @@ impl Service {
         let Some(controls) = &self.controls else {
             return Err(Refusal::new(StatusCode::NOT_FOUND, NO_CONTROLS));
         };
+        // The metrics leave out the other responses of controls.
+        let unauthenticated = |message: String| {
+            let failed = api::Reason::Unauthenticated.into();
+            self.database
+                .count_response(Protocol::Dynamodb, Some(&failed));
+            forbidden(message)
+        };
         if !self.database.admits(peer) {
             self.turn_away(peer, head);
-            return Err(forbidden(USE_TLS.to_owned()));
+            return Err(unauthenticated(USE_TLS.to_owned()));
         }
         let body = body.await?;
         let (name, control) = route(head)?;
         let grant = self.signer(peer, head, &body);
-        let grant = grant.map_err(|error| forbidden(error.message))?;
+        let grant = grant.map_err(|error| unauthenticated(error.message))?;
         let options = &self.database.options;
         let visit = Visit::new(options, grant, peer.peer(), Operation::Control(name));
         let call = Call {

@@ -15,6 +15,7 @@ use super::{Database, Executor, Failure, OpenTable, part_of};
 use crate::core::background::backoff::Backoff;
 use crate::core::transaction::read::bytes_read;
 use crate::core::transaction::tokens;
+use crate::core::transaction::write::only_conflicts;
 use crate::front::dynamodb::contention::Contender;
 use crate::front::dynamodb::steps::Tables;
 
@@ -166,12 +167,6 @@ fn not_read(error: api::Error, items: usize) -> Failure {
         return canceled(Rejected::from(reasons)).into();
     }
     error.into()
-}
-
-fn only_conflicts(rejected: &Rejected) -> bool {
-    let mut reasons = rejected.reasons.iter().flatten().peekable();
-    reasons.peek().is_some()
-        && reasons.all(|reason| *reason == CancellationReason::TransactionConflict)
 }
 
 /// The error for a transaction that no shard has refused.
