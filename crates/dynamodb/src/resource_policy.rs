@@ -9,7 +9,7 @@ use model::{Table, TableSettings};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use self::document::Document;
+use self::document::{Document, unordered};
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
 use crate::table::{merge, stored};
@@ -188,7 +188,7 @@ impl ChangePolicy {
     pub fn apply(&self, table: &mut Table, now_millis: u64) -> Result<(), Error> {
         let last = Revision::of(&self.resource, table, now_millis)?;
         self.check_expected(last.shown_id())?;
-        if last.policy == self.policy {
+        if last.policy.as_deref().map(unordered) == self.policy.as_deref().map(unordered) {
             return Ok(());
         }
         let next = Revision {

@@ -262,6 +262,23 @@ impl Principal {
     }
 }
 
+/// A canonical policy with all its lists sorted, because their order has no meaning.
+pub(super) fn unordered(canonical: &str) -> Value {
+    fn sort(value: &mut Value) {
+        match value {
+            Value::Array(elements) => {
+                elements.iter_mut().for_each(sort);
+                elements.sort_by_cached_key(Value::to_string);
+            }
+            Value::Object(members) => members.values_mut().for_each(sort),
+            _ => {}
+        }
+    }
+    let mut value = serde_json::from_str(canonical).unwrap_or_default();
+    sort(&mut value);
+    value
+}
+
 /// The canonical form of an account, a user, a role or a session. `None` for anything else.
 fn of_aws(name: &str) -> Option<String> {
     let is_account = |it: &str| it.len() == 12 && it.bytes().all(|it| it.is_ascii_digit());

@@ -71,6 +71,18 @@ fn a_policy_is_returned_in_canonical_form() {
 }
 
 #[test]
+fn the_order_of_a_list_makes_no_new_revision() {
+    let mut table = table();
+    for actions in [
+        ["dynamodb:Scan", "dynamodb:Query"],
+        ["dynamodb:Query", "dynamodb:Scan"],
+    ] {
+        let request = json!({"Policy": policy(&json!({ "Action": actions }))});
+        assert_eq!(change(&mut table, request, 5), Ok(json!("5")));
+    }
+}
+
+#[test]
 fn ids_grow_even_if_the_clock_does_not() {
     let mut table = table();
     let put = |sid: &str| json!({"Policy": policy(&json!({ "Sid": sid }))});
