@@ -16,6 +16,7 @@ mod log_writer;
 mod logging;
 mod metrics;
 mod notify;
+mod plan;
 mod ports;
 mod process;
 mod replay;

@@ -20,16 +20,17 @@ use ::backup::{MemoryStore, Store};
 use client::Client;
 use coordination::Connect;
 use coordination::embedded::Embedded;
-use datanode::{DataNodeService, LocalNodes, MemoryStorage, Storage};
+use datanode::{DataNodeService, LocalNodes, MemoryStorage};
 use environment::join_all;
 use futures::future::{select_all, try_join_all};
-use router::{ControlSettings, Controls, DynamoDb, RouterService};
+use router::{ControlSettings, Controls, RouterService};
 use tls::Admits;
 
 use super::directory::{self, Directory};
 use super::greeting::Greeting;
 use super::health::{Health, Probe};
 use super::metrics::Sources;
+use super::plan::{Data, Plan};
 use super::ports;
 use super::process::{self, Role};
 use super::replay;
@@ -37,30 +38,18 @@ use super::security::Security;
 use super::zookeeper::Sessions;
 use super::{datanode as node_role, router as router_role};
 use crate::commands::import;
-use crate::config::defaults::{DYNAMODB_LISTEN, FREE_PORT, ROUTER_ADMIN_LISTEN, ROUTER_LISTEN};
-use crate::config::dev::{Args, Settings};
-use crate::config::dynamodb::Listen;
+use crate::config::defaults::{DYNAMODB_LISTEN, FREE_PORT, ROUTER_ADMIN_LISTEN};
+use crate::config::dev::Args;
 use crate::config::file::File;
-use crate::config::machine::Machine;
 use crate::config::stuck::ExitWhenStuck;
-use crate::config::{self, backup, dynamodb, log, timing, zookeeper};
+use crate::config::{self, log};
 use crate::failure::Failure;
-use crate::size::Size;
 
 /// Interval between checks whether the routers know all data nodes.
 const POLL: Duration = Duration::from_millis(2);
 /// How long to wait for the leaders' elections after a start with existing data. The limit is
 /// necessary because a shard may have lost its nodes.
 const ELECTIONS: Duration = Duration::from_secs(5);
-
-/// The size of a log segment. Each node allocates two of them at its first start.
-const SEGMENT_BYTES: u64 = 4 << 20;
-
-/// A laptop's disk is often fuller than a server's should be. So the data of tests leaves only this
-/// much of it free.
-pub(super) const FREE_BYTES_FOR_TESTS: u64 = 64 << 20;
-/// The same for data that is kept.
-const FREE_BYTES_ON_LAPTOP: u64 = 1 << 30;
 
 /// Testcontainers for Rust waits for the words before the colon, on standard output.
 const START_OF_JAR: &str =
@@ -194,153 +183,6 @@ fn user_of(taken: SocketAddr, listen: SocketAddr, is_minidynamo: bool) -> String
     } else {
         // It has another address for clients, which is not known here.
         format!("minidynamo is already running on this machine and uses {taken}")
-    }
-}
-
-/// The cluster to start.
-pub(super) struct Plan {
-    pub(super) nodes: u32,
-    pub(super) routers: u32,
-    pub(super) data: Data,
-    /// The level that all parts announce.
-    pub(super) level: model::Level,
-    /// What to import if the database has no tables.
-    pub(super) seed: Vec<PathBuf>,
-    pub(super) parameters: Vec<String>,
-    /// Whether it was started with the command line of DynamoDB Local's jar.
-    pub(super) replaces_jar: bool,
-    pub(super) zookeeper: Option<Arc<Sessions>>,
-    pub(super) listen: SocketAddr,
-    pub(super) dynamodb: Option<DynamoDb>,
-    pub(super) security: Arc<Security>,
-    /// Without a backup store, the backups are kept with the data.
-    pub(super) stores: backup::Stores,
-    pub(super) functions: Option<Arc<dyn router::Functions>>,
-    /// `None`: tests can't control it.
-    pub(super) controls: Option<ControlSettings>,
-    pub(super) fresh_index_reads: bool,
-    pub(super) stream_shard_age: Duration,
-    /// See [`router::Options::recent_writes`]. `None`: the default.
-    pub(super) recent_writes: Option<usize>,
-    /// See [`router::Options::split_bytes`].
-    pub(super) split_bytes: u64,
-    pub(super) slow_requests: Option<Duration>,
-    /// Unless the data is in memory.
-    pub(super) storage: Arc<dyn Storage>,
-    pub(super) segment_bytes: u64,
-    /// See [`datanode::Options::min_free_bytes`].
-    pub(super) min_free_bytes: Option<u64>,
-    /// See [`datanode::Options::most_default_free_bytes`].
-    pub(super) most_default_free_bytes: u64,
-    pub(super) tuning: datanode::Tuning,
-}
-
-/// Where a cluster keeps its data.
-pub(super) enum Data {
-    /// In the directory that `flag` has named.
-    Directory {
-        path: PathBuf,
-        flag: &'static str,
-    },
-    /// In a directory that is removed at the end. Writes wait for no sync.
-    Temporary,
-    Memory,
-}
-
-impl Plan {
-    fn of(
-        settings: &Settings,
-        dynamodb: &dynamodb::Settings,
-        zookeeper: &zookeeper::Settings,
-        raft: &timing::Raft,
-        security: Security,
-    ) -> Result<Self, Failure> {
-        let defaults = Settings::defaults();
-        let count = |given: Option<u32>, default: Option<u32>| given.or(default).unwrap_or(1);
-        let listen = settings.listen.unwrap_or(ROUTER_LISTEN);
-        if listen.ip().is_unspecified() {
-            return Err(Failure::usage(format!(
-                "--listen is for gRPC, and can't listen on all addresses ({listen}) in `minidynamo dev`. \
-                 For SDKs in containers or on other machines, use --dynamodb-listen 0.0.0.0:8000 \
-                 --insecure-listen, or --certs in place of the latter"
-            )));
-        }
-        let mut dynamodb = dynamodb.clone();
-        if let Some(port) = settings.port {
-            let host = match dynamodb.listen {
-                Some(Listen::At(address)) => address.ip(),
-                Some(Listen::Off) | None => DYNAMODB_LISTEN.ip(),
-            };
-            dynamodb.listen = Some(Listen::At(SocketAddr::new(host, port)));
-        }
-        let directory = |path| Data::Directory {
-            path,
-            flag: "--data-dir",
-        };
-        let hosts = settings.zookeeper.as_deref();
-        let sessions = |hosts| Sessions::new(hosts, None, zookeeper, &security);
-        let nodes = count(settings.nodes, defaults.nodes);
-        let machine = Machine::this().shared_by(nodes);
-        let level = config::compatibility::level()?;
-        let most_default_free_bytes = if security.certificates().is_some() {
-            datanode::Options::SERVER_FREE_BYTES
-        } else if settings.data_dir.is_some() {
-            FREE_BYTES_ON_LAPTOP
-        } else {
-            FREE_BYTES_FOR_TESTS
-        };
-        let mut storage = machine.storage(settings.cache_memory);
-        if settings.data_dir.is_none() {
-            storage = storage.without_log_syncs();
-        }
-        let plan = Self {
-            nodes,
-            routers: count(settings.routers, defaults.routers),
-            data: settings.data_dir.clone().map_or(Data::Temporary, directory),
-            level,
-            seed: settings.seed.clone().unwrap_or_default(),
-            parameters: settings.parameter.clone().unwrap_or_default(),
-            replaces_jar: false,
-            zookeeper: hosts.map(sessions).transpose()?,
-            listen,
-            dynamodb: dynamodb.options_for(listen, security.certificates().is_some())?,
-            security: Arc::new(security),
-            fresh_index_reads: dynamodb.fresh_index_reads.unwrap_or(true),
-            stream_shard_age: dynamodb::stream_shard_age(dynamodb.stream_shard_age, level)?,
-            stores: backup::Stores::default(),
-            functions: None,
-            controls: None,
-            recent_writes: None,
-            split_bytes: config::router::split_bytes(settings.split_size)?,
-            slow_requests: settings.slow_requests,
-            storage: Arc::new(storage),
-            segment_bytes: SEGMENT_BYTES,
-            min_free_bytes: settings.min_free_space.map(|Size(bytes)| bytes),
-            most_default_free_bytes,
-            tuning: datanode::Tuning {
-                workers: machine.workers(settings.workers)?,
-                vector_code_bytes: machine.vector_code_bytes(settings.cache_memory),
-                ..raft.tuning()?
-            },
-        };
-        if plan.nodes == 0 || plan.routers == 0 {
-            return Err(Failure::usage(
-                "`minidynamo dev` needs at least one data node and one router",
-            ));
-        }
-        if plan.nodes == 2 {
-            return Err(Failure::usage(
-                "two data nodes can't hold a table: tables have 3 or 5 replicas, or 1 on a single \
-                 node. Use --nodes 1, or 3 or more",
-            ));
-        }
-        Ok(plan)
-    }
-
-    /// The routers' addresses. The first one is the configured address.
-    fn router_addresses(&self) -> impl Iterator<Item = SocketAddr> {
-        let any = SocketAddr::new(self.listen.ip(), 0);
-        std::iter::once(self.listen).chain((1..self.routers).map(move |_| any))
     }
 }
 
@@ -680,43 +522,7 @@ impl Role for Dev {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn plan(settings: &Settings) -> Result<Plan, Failure> {
-        let zookeeper = zookeeper::Settings::defaults();
-        let dynamodb = dynamodb::Settings::default();
-        Plan::of(
-            settings,
-            &dynamodb,
-            &zookeeper,
-            &timing::Raft::defaults(),
-            Security::default(),
-        )
-    }
-
-    #[test]
-    fn so_many_nodes_that_no_table_fits_are_refused() {
-        for (nodes, fits) in [(0, false), (1, true), (2, false), (3, true), (4, true)] {
-            let settings = Settings {
-                nodes: Some(nodes),
-                ..Settings::defaults()
-            };
-            assert_eq!(plan(&settings).is_ok(), fits, "{nodes}");
-        }
-    }
-
-    #[test]
-    fn data_that_is_kept_leaves_more_of_the_disk_free() {
-        for (data_dir, expected) in [(None, 64 << 20), (Some("data".into()), 1 << 30)] {
-            let settings = Settings {
-                data_dir,
-                min_free_space: Some(Size(5)),
-                ..Settings::defaults()
-            };
-            let plan = plan(&settings).unwrap();
-            assert_eq!(plan.most_default_free_bytes, expected);
-            assert_eq!(plan.min_free_bytes, Some(5));
-        }
-    }
+    use crate::config::defaults::ROUTER_LISTEN;
 
     #[test]
     fn the_user_of_a_port_is_named_with_an_address_that_it_has() {
@@ -728,60 +534,6 @@ mod tests {
         ] {
             let told = user_of(taken, listen, is_minidynamo);
             assert!(told.ends_with(ends), "{told}");
-        }
-    }
-
-    #[test]
-    fn only_the_first_router_listens_where_the_user_says() {
-        let settings = Settings {
-            routers: Some(3),
-            ..Settings::defaults()
-        };
-        let addresses: Vec<_> = plan(&settings).unwrap().router_addresses().collect();
-        let ports: Vec<_> = addresses.iter().map(SocketAddr::port).collect();
-        assert_eq!(ports, [7400, 0, 0]);
-        assert!(addresses.iter().all(|address| address.ip().is_loopback()));
-    }
-
-    #[test]
-    fn the_port_replaces_only_the_port_of_dynamodbs_address() {
-        let settings = Settings {
-            port: Some(8001),
-            ..Settings::defaults()
-        };
-        for (given, used) in [
-            (None, "127.0.0.1:8001"),
-            (Some("0.0.0.0:8000"), "0.0.0.0:8001"),
-        ] {
-            let dynamodb = dynamodb::Settings {
-                listen: given.map(|text| text.parse().unwrap()),
-                insecure_listen: Some(true),
-                ..dynamodb::Settings::default()
-            };
-            let (zookeeper, raft) = (zookeeper::Settings::defaults(), timing::Raft::defaults());
-            let plan =
-                Plan::of(&settings, &dynamodb, &zookeeper, &raft, Security::default()).unwrap();
-            let dynamodb = plan.dynamodb.unwrap();
-            assert_eq!(
-                (dynamodb.listen.to_string(), dynamodb.optional),
-                (used.to_owned(), false)
-            );
-        }
-    }
-
-    #[test]
-    fn a_cluster_of_nothing_or_on_all_addresses_is_refused() {
-        for settings in [
-            Settings {
-                nodes: Some(0),
-                ..Settings::defaults()
-            },
-            Settings {
-                listen: Some("0.0.0.0:7400".parse().unwrap()),
-                ..Settings::defaults()
-            },
-        ] {
-            assert_eq!(plan(&settings).err().unwrap().exit, 2);
         }
     }
 }

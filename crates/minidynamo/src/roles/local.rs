@@ -10,7 +10,8 @@ use std::sync::Arc;
 use datanode::{SizedStorage, Tuning};
 use router::{DynamoDb, Sources};
 
-use super::dev::{self, Data, Plan};
+use super::dev;
+use super::plan::{Data, FREE_BYTES_FOR_TESTS, Plan};
 use super::security::Security;
 use super::{directory, ports};
 use crate::config::defaults::FREE_PORT;
@@ -75,8 +76,8 @@ pub fn run(args: &Args, doubts: Vec<String>) -> Result<(), Failure> {
         slow_requests: args.slow_requests,
         storage: Arc::new(SizedStorage::small()),
         segment_bytes: MIB / 2,
-        min_free_bytes: Some(dev::FREE_BYTES_FOR_TESTS),
-        most_default_free_bytes: dev::FREE_BYTES_FOR_TESTS,
+        min_free_bytes: Some(FREE_BYTES_FOR_TESTS),
+        most_default_free_bytes: FREE_BYTES_FOR_TESTS,
         tuning: Tuning {
             group_log_bytes: MIB,
             // No flag raises it, and only searches take this memory.
