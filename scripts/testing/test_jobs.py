@@ -4,6 +4,7 @@ import os
 import subprocess
 
 import pytest
+
 from testing import needs, report
 from testing.jobs import Job, Queue, run
 
@@ -56,7 +57,10 @@ def test_a_program_fails_for_a_test_that_does_not_declare_it(tmp_path):
 
 def test_a_group_that_cannot_be_installed_is_named_but_fails_ci(tmp_path, monkeypatch):
     (tmp_path / "scripts").mkdir()
-    script = 'install_prerequisites() { [[ $* == system ]]; }; missing_packages() { [[ $1 != chromium ]] || echo "$1"; }'
+    script = """
+        install_prerequisites() { [[ $* == system ]]; }
+        missing_packages() { [[ $1 != chromium ]] || echo chromium; }
+    """
     (tmp_path / "scripts/prerequisites").write_text(script)
     monkeypatch.chdir(tmp_path)
     monkeypatch.delenv("MINIDYNAMO_NO_SKIPS", raising=False)

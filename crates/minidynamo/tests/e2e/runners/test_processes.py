@@ -117,6 +117,13 @@ def test_a_broken_installation_gets_one_line(run, request, language, fault):
         assert line.startswith("minidynamo: ") and fault in line
 
 
+def test_the_package_for_musl_serves_in_place_of_the_other(run, request):
+    [package] = Path("node_modules").glob("minidynamo-*")
+    static = package.rename(package.with_name(f"{package.name}-musl"))
+    request.addfinalizer(lambda: static.rename(package))
+    assert run(*COMMANDS["node"], "--version").startswith("minidynamo ")
+
+
 def test_a_taken_port_gets_one_line(launch):
     """Both start at once, because the server waits some seconds for its port."""
     with socket.create_server(("127.0.0.1", 0)) as listener:
