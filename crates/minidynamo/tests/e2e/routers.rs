@@ -151,13 +151,14 @@ async fn a_steady_load_reads_nothing_from_zookeeper() {
     workload.reach(500, Duration::from_secs(30)).await;
 
     let length = Scale::from_environment().seconds(5, 60);
+    // The time includes both readings, because the pings go on during them.
+    let began = Instant::now();
     let before = cluster.zookeeper.counters().await;
     let already = workload.confirmed();
-    let began = Instant::now();
     works_for(&mut workload, length).await;
     workload.reach(already + 501, Duration::from_secs(30)).await;
-    let length = began.elapsed();
     let after = cluster.zookeeper.counters().await;
+    let length = began.elapsed();
     let confirmed = workload.confirmed() - already;
     workload.stop().await;
 
