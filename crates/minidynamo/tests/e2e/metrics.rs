@@ -95,24 +95,8 @@ async fn assert_disk_use_is_counted(node: &Process) {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn metrics_of_routers_and_data_nodes() {
-    let mut cluster = ClusterOptions::new(3, 1).start().await;
-    cluster.tables(0).create("people", 2, 3).await.unwrap();
-    let kv = cluster.kv(0);
-    for n in 0..5 {
-        kv.put("people", format!("key{n}"), "value").await.unwrap();
-    }
-    cluster.assert_replicas_equal("people").await;
-    kv.get("people", "key0").await.unwrap();
-    kv.get("nobody", "key0").await.unwrap_err();
-    let get = DynamodbRequest {
-        operation: "GetItem".to_owned(),
-        body: r#"{"TableName":"people","Key":{"key":{"B":"a2V5MA=="}}}"#.into(),
-    };
-    kv.raw().dynamodb(get).await.unwrap();
-
-    let router = metrics_of(&cluster.routers[0]).await;
+/// `router` has the metrics after the requests of the test below.
+fn assert_requests_are_counted(router: &str) {
     for (sample, expected) in [
         (
             r#"requests_total{part="router",operation="put",outcome="ok"}"#,
@@ -159,10 +143,30 @@ async fn metrics_of_routers_and_data_nodes() {
         ("problem", 0),
     ] {
         let sample = format!("minidynamo_{sample}");
-        assert_eq!(value(&router, &sample), expected, "{sample}");
+        assert_eq!(value(router, &sample), expected, "{sample}");
     }
-
     assert!(!router.contains("nobody"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn metrics_of_routers_and_data_nodes() {
+    let mut cluster = ClusterOptions::new(3, 1).start().await;
+    cluster.tables(0).create("people", 2, 3).await.unwrap();
+    let kv = cluster.kv(0);
+    for n in 0..5 {
+        kv.put("people", format!("key{n}"), "value").await.unwrap();
+    }
+    cluster.assert_replicas_equal("people").await;
+    kv.get("people", "key0").await.unwrap();
+    kv.get("nobody", "key0").await.unwrap_err();
+    let get = DynamodbRequest {
+        operation: "GetItem".to_owned(),
+        body: r#"{"TableName":"people","Key":{"key":{"B":"a2V5MA=="}}}"#.into(),
+    };
+    kv.raw().dynamodb(get).await.unwrap();
+
+    let router = metrics_of(&cluster.routers[0]).await;
+    assert_requests_are_counted(&router);
 
     let led = |node: &str| {
         let sample = r#"minidynamo_replicas{part="datanode",state="leader"}"#;
