@@ -48,6 +48,10 @@ def test_a_capacity_with_failures_voids_the_figure() -> None:
     assert flaw([capacity], [])
 
 
+def test_one_slow_window_does_not_lower_the_capacity() -> None:
+    assert capacity_of([window(500), window(50), window(500)]) == 100
+
+
 def test_a_capacity_that_does_not_last_voids_the_figure() -> None:
     assert not drift(100, 85)
     assert drift(100, 80) and drift(80, 100) and drift(100, 0)
