@@ -2359,6 +2359,12 @@ catalogue! {
         needs: "a crash after a drop of several ranges",
         caught_by: Test("storage"),
     }
+    TableIdUnreserved "table-id-unreserved" {
+        mistake: "A table gets an id that the durable list has not reserved.",
+        violates: "the stale blocks of a removed file are noticed",
+        needs: "a start after a flush or a merge that did not end",
+        caught_by: Test("storage"),
+    }
     StaleHalfWins "stale-half-wins" {
         mistake: "A start takes the first intact half of the list, although the second is newer.",
         violates: "the list survives one bad sector",

@@ -92,7 +92,7 @@ impl<'a> Output<'a> {
         let open = if let Some(open) = &mut self.open {
             open
         } else {
-            let open = self.begin_table().map_err(failed)?;
+            let open = self.begin_table(self.shared.take_id()?).map_err(failed)?;
             self.open.insert(open)
         };
         open.unchecked += entry.bytes();
@@ -120,10 +120,8 @@ impl<'a> Output<'a> {
         Ok(std::mem::take(&mut self.finished))
     }
 
-    fn begin_table(&mut self) -> io::Result<Open> {
-        let id = *self
-            .unfinished
-            .insert(self.shared.next_id.fetch_add(1, Relaxed));
+    fn begin_table(&mut self, id: u64) -> io::Result<Open> {
+        self.unfinished = Some(id);
         let path = self.shared.folder.path(id);
         Ok(Open {
             id,

@@ -159,6 +159,19 @@ fn neither_a_merge_nor_a_repair_believes_a_stale_block_in_an_older_table() {
     assert!(matches!(store.get(b"b"), Err(StoreError::Damaged(_))));
 }
 
+/// An id counts as used although no list names its table, and no file is left.
+#[test]
+fn no_start_uses_the_id_of_a_table_again() {
+    let dir = quick_dir();
+    let mut used = BTreeSet::new();
+    for tables in [1, 0, 200, 1] {
+        let store = LsmStore::stepped(dir.path(), &stepped()).unwrap();
+        for _ in 0..tables {
+            assert!(used.insert(store.shared.take_id().unwrap()));
+        }
+    }
+}
+
 #[test]
 fn tables_without_compression_are_rewritten() {
     let dir = older_store();
@@ -179,6 +192,8 @@ fn a_careless_start_is_noticed() {
     ));
     let outdated = a_store_with_an_outdated_list_or_without_one_is_damaged_and_keeps_its_tables;
     assert!(is_noticed(Mutant("StartRemovesFirst"), outdated));
+    let reused = no_start_uses_the_id_of_a_table_again;
+    assert!(is_noticed(Mutant("TableIdUnreserved"), reused));
     let stale = neither_a_merge_nor_a_repair_believes_a_stale_block_in_an_older_table;
     assert!(is_noticed(Mutant("MergeIgnoresChecksum"), stale));
     assert!(is_noticed(Mutant("RangeIgnoresChecksum"), stale));
