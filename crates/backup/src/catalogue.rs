@@ -17,7 +17,8 @@ use bytes::Bytes;
 use model::{ArchiveId, ClusterId, TableId, TableName};
 use serde::{Deserialize, Serialize};
 
-use crate::{Definition, Error, IDLE_MILLIS, Info, Repository, checksum, stamps};
+use crate::encryption::Trust;
+use crate::{Definition, Error, IDLE_MILLIS, Info, Keyed, Repository, checksum, stamps};
 
 /// The file's checksum is within so many bytes from its start.
 const TAG_BYTES: u64 = 128;
@@ -25,7 +26,7 @@ const TAG_BYTES: u64 = 128;
 /// The file `catalogue.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Catalogue {
-    /// Random for each write.
+    /// Differs for each write. See [`Self::identify`].
     pub id: String,
     /// Rises with each write. It starts from the time, so that it also exceeds the numbers of writes
     /// that ZooKeeper has lost.
@@ -111,6 +112,25 @@ pub enum Author {
 }
 
 impl Catalogue {
+    /// Sets its id: a random number, and a hash of the other fields. So a ZooKeeper that knows the id
+    /// vouches for the content, even if the file has no signature.
+    pub fn identify(&mut self, random: u64) {
+        self.id = format!("{random:016x}-{}", self.hash());
+    }
+
+    /// Whether it is as it was when it got its id.
+    pub fn matches_id(&self) -> bool {
+        self.id.ends_with(&self.hash())
+    }
+
+    fn hash(&self) -> String {
+        let without_id = Self {
+            id: String::new(),
+            ..self.clone()
+        };
+        checksum::sha256(&serde_json::to_vec(&without_id).unwrap_or_default())
+    }
+
     /// Judges a backup in the folder of the catalogue, or a history that has not ended.
     pub fn author(&self, id: ArchiveId, info: &Info) -> Author {
         let recorded = &info.table.features;
@@ -280,19 +300,39 @@ fn lost<T: Clone>(value: &T) -> Listed<T> {
     }
 }
 
-fn path(cluster: ClusterId) -> String {
+/// Where a cluster's catalogue is.
+pub fn path(cluster: ClusterId) -> String {
     format!("{cluster}/catalogue.json")
 }
 
 impl Repository {
     /// `None` if the cluster has written none.
     pub async fn catalogue(&self, cluster: ClusterId) -> Result<Option<Catalogue>, Error> {
+        let Some(found) = self.unverified_catalogue(cluster).await? else {
+            return Ok(None);
+        };
+        self.admit_catalogue(cluster, &found)?;
+        Ok(Some(found.content))
+    }
+
+    /// The same, also if it is plain, or its key is missing.
+    pub async fn unverified_catalogue(
+        &self,
+        cluster: ClusterId,
+    ) -> Result<Option<Keyed<Catalogue>>, Error> {
         let Some(file) = self.get(&path(cluster)).await? else {
             return Ok(None);
         };
-        let read = self.compute(move || checksum::unseal(&file)).await?;
+        let reader = self.trusting(Trust::Unverified);
+        let read = self
+            .compute(move || reader.unseal(&path(cluster), &file))
+            .await?;
         read.map(Some)
-            .map_err(|problem| Error::damaged(path(cluster), problem))
+    }
+
+    /// Fails if such a catalogue is locked for this reader. It must have been read with the same keys.
+    pub fn admit_catalogue<T>(&self, cluster: ClusterId, found: &Keyed<T>) -> Result<(), Error> {
+        self.reading_key(&path(cluster), found.key).map(drop)
     }
 
     /// A few bytes that change whenever the catalogue does.
@@ -306,7 +346,10 @@ impl Repository {
         cluster: ClusterId,
         catalogue: Catalogue,
     ) -> Result<(), Error> {
-        let file = self.compute(move || checksum::seal(&catalogue)).await?;
+        let writer = self.clone();
+        let file = self
+            .compute(move || writer.seal(&path(cluster), &catalogue))
+            .await??;
         self.put(&path(cluster), file).await
     }
 }

@@ -23,7 +23,7 @@ pub(crate) enum Layout {
 
 impl Layout {
     /// The subfolders are beside the flat folder, because that may be full.
-    fn root(self) -> &'static str {
+    pub(crate) fn root(self) -> &'static str {
         match self {
             Self::Flat => "changes",
             Self::Nested => "later-changes",
@@ -51,7 +51,8 @@ impl Folder {
         header: Header,
         changes: Vec<ChangeLine>,
     ) -> Result<Packed, Error> {
-        self.pack(move || lines::write_changes(&header, changes))
+        let folder = self.path(Layout::Flat.root());
+        self.pack(&folder, move || lines::write_changes(&header, changes))
             .await
     }
 
@@ -83,8 +84,10 @@ impl Folder {
             .await
     }
 
-    /// Reads only the first line of a change file. It still verifies the whole file.
+    /// Reads only the first line of a change file. It still verifies the whole file, unless its name
+    /// shows that it is locked.
     pub async fn read_header(&self, name: &FileName) -> Result<Header, Error> {
+        self.check_key(name)?;
         let folder = self.path(&name.layout.folder(name.number));
         self.read_lines(&folder, name.clone(), lines::read_header)
             .await
@@ -102,7 +105,7 @@ impl Folder {
             _ if self.repository.is_directory() && !mutant!(SubfoldersUnnoticed) => false,
             Some(has_subfolders) => !has_subfolders,
             None => match self.info().await {
-                Err(error) if error.is_damage() => false,
+                Err(error) if error.is_about_file() => false,
                 info => info?.is_some_and(|it| !it.has_subfolders),
             },
         };

@@ -19,7 +19,7 @@ use model::ClusterId;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::{Error, Repository, StoreError, checksum};
+use crate::{Error, Repository, StoreError, envelope};
 
 /// How many times faster than the running time the clock may advance.
 const MAX_SPEED: u64 = 2;
@@ -121,10 +121,11 @@ impl RetentionClock<'_> {
         let probed = self.earlier_probe().await?;
         let file = self.repository.get(&self.path()).await;
         let file = file.map_err(|error| self.with_path(error))?;
-        let record = file.as_deref().map(checksum::unseal::<Record>);
+        let record = file.map(|it| self.repository.unseal::<Record>(&self.path(), &it));
         let own = self.memory.positions.lock().get(&self.cluster).copied();
         let found = match (&record, own) {
-            (Some(Ok(record)), _) => Some(record.millis),
+            (Some(Ok(record)), _) => Some(record.content.millis),
+            (Some(Err(error)), _) if error.is_locked() => return Err(error.clone()),
             (_, Some(own)) => Some(own.millis),
             // Earlier releases have already deleted by the date of their last probe.
             (None, None) if probed.is_some() => probed,
@@ -213,7 +214,8 @@ impl RetentionClock<'_> {
     }
 
     async fn store(&self, millis: u64) -> Result<(), Error> {
-        let file = checksum::seal(&Record { millis });
+        // It has no signature, because every router must move it.
+        let file = envelope::seal(&self.path(), &Record { millis }, None, envelope::PLAIN);
         let written = self.repository.put(&self.path(), file).await;
         written.map_err(|error| self.with_path(error))
     }
@@ -222,7 +224,7 @@ impl RetentionClock<'_> {
     fn with_path(&self, error: Error) -> Error {
         match error {
             Error::Store(cause) => StoreError(format!("{}: {cause}", self.path())).into(),
-            Error::Damaged { .. } => error,
+            Error::Damaged { .. } | Error::Locked { .. } => error,
         }
     }
 

@@ -2,6 +2,8 @@
 //!
 //! Its *limit* is one day before the start of that period. The extra day protects running restores,
 //! also those of other clusters. Backups on demand stay until they are deleted, or [expire](crate::expired).
+//!
+//! A locked file stays, with all that it may need.
 
 use environment::join_all;
 use model::Timestamp;
@@ -47,6 +49,9 @@ pub async fn collect(folder: &Folder, retention: Retention) -> Result<(), Error>
         return remove_abandoned(folder, &copies.incomplete, retention.limit(0)).await;
     }
     let copies = folder.copies().await?;
+    if let Some(locked) = copies.locked().filter(|_| !mutant!(LockedManifestAbsent)) {
+        return Err(locked.clone());
+    }
     let oldest = copies.complete.first().map(|(_, it)| it.highest.millis());
     if let Some(limit) = retention.days.map(|days| retention.limit(days))
         && oldest.is_none_or(|it| it > limit)
@@ -60,6 +65,7 @@ pub async fn collect(folder: &Folder, retention: Retention) -> Result<(), Error>
         .and_then(|it| it.table.recovery_days);
     let limit = retention.limit(retention.days.or(recorded).unwrap_or(MAX_RECOVERY_DAYS));
     if retention.days.is_none() && !folder.is_written_since(limit).await? {
+        folder.check_unlocked().await?;
         folder.withdraw().await?;
         return folder.purge().await;
     }
@@ -81,7 +87,7 @@ async fn remove_abandoned(folder: &Folder, copies: &[u64], limit: u64) -> Result
 async fn purge_withdrawn(folder: &Folder, retention: Retention) -> Result<(), Error> {
     let copies = folder.copies().await?;
     let is_withdrawn =
-        retention.days.is_none() && copies.complete.is_empty() && copies.damage.is_empty();
+        retention.days.is_none() && copies.complete.is_empty() && copies.unreadable.is_empty();
     if is_withdrawn && !folder.is_written_since(retention.limit(0)).await? {
         folder.purge().await?;
     }
@@ -147,6 +153,7 @@ async fn remove_changes(
                 Ok(_) => break 'files,
                 Err(Error::Damaged { problem, .. }) if problem == MISSING => {}
                 Err(_) if mutant!(GcTakesUnreadableFile) => garbage.push(entry.path),
+                Err(error) if error.is_locked() => _ = unreadable.get_or_insert(error),
                 Err(error) => {
                     unreadable.get_or_insert(error);
                     // If the whole store fails, further reads are in vain.

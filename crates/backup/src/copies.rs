@@ -12,7 +12,7 @@ use model::Timestamp;
 
 use crate::folder::{COPIES, MANIFEST, SUSPECT};
 use crate::repository::AT_ONCE;
-use crate::{Error, Folder, Manifest, checksum};
+use crate::{Error, Folder, Manifest};
 
 const INDEX: &str = "copies.json";
 /// Up to this many copies are read without the index.
@@ -30,11 +30,16 @@ pub struct Copies {
     pub incomplete: Vec<u64>,
     /// The complete ones with which a restore has failed.
     pub suspect: BTreeSet<u64>,
-    /// One error for each manifest that can't be read.
-    pub damage: Vec<Error>,
+    /// One error for each manifest that is damaged or locked.
+    pub unreadable: Vec<Error>,
 }
 
 impl Copies {
+    /// The error of a manifest that is locked. Its copy may be complete, and need any change file.
+    pub fn locked(&self) -> Option<&Error> {
+        self.unreadable.iter().find(|it| it.is_locked())
+    }
+
     /// The [`Manifest::first_change`] of the newest one.
     pub fn first_change(&self) -> u64 {
         self.complete.last().map_or(0, |(_, it)| it.first_change)
@@ -67,7 +72,7 @@ impl Folder {
     pub async fn copies_for(&self, time: Timestamp) -> Result<Copies, Error> {
         let mut ids = self.copy_ids().await?;
         let mut index = if ids.len() > FEW {
-            self.index().await?
+            self.repository.read_cache(&self.path(INDEX)).await?
         } else {
             Index::new()
         };
@@ -77,11 +82,7 @@ impl Folder {
         index.extend(copies.complete.iter().map(|(id, it)| (it.highest, *id)));
         if self.is_own && copies.complete.len() > FEW {
             // A store that is full can still be read.
-            drop(
-                self.repository
-                    .put(&self.path(INDEX), checksum::seal(&index))
-                    .await,
-            );
+            drop(self.repository.write_json(&self.path(INDEX), &index).await);
         }
         loop {
             // Each search passes over the copies that have turned out to be of no use.
@@ -100,13 +101,6 @@ impl Folder {
             }
             self.read_copies(&unread, &mut copies).await?;
             ids.extend(unread);
-        }
-    }
-
-    async fn index(&self) -> Result<Index, Error> {
-        match self.read_json(&self.path(INDEX)).await {
-            Err(error) if error.is_damage() => Ok(Index::new()),
-            read => Ok(read?.unwrap_or_default()),
         }
     }
 
@@ -133,7 +127,7 @@ impl Folder {
                 match manifest {
                     Ok(Some(manifest)) => copies.complete.push((id, manifest)),
                     Ok(None) => copies.incomplete.push(id),
-                    Err(error) if error.is_damage() => copies.damage.push(error),
+                    Err(error) if error.is_about_file() => copies.unreadable.push(error),
                     Err(error) => return Err(error),
                 }
             }

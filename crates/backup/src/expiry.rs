@@ -26,7 +26,7 @@ impl Info {
 }
 
 /// Takes the backups of one table, oldest first. `now_millis` comes from the retention clock.
-/// Fails if the newest complete one is damaged.
+/// Fails if the newest complete one is damaged or locked. Other locked ones stay.
 pub async fn expired(
     repository: &Repository,
     backups: &[ArchiveId],
@@ -47,8 +47,8 @@ pub async fn expired(
         // The index lacks a backup's time, but has the start of its slot.
         if is_over(scheduled.expiry_of(scheduled.slot_millis, keep_millis)) {
             let info = folder.info().await.ok().flatten();
-            if is_over(info.and_then(|it| it.expiry_millis(keep_millis))) || mutant!(ExpiryByIndex)
-            {
+            let has_expired = is_over(info.and_then(|it| it.expiry_millis(keep_millis)));
+            if (has_expired || mutant!(ExpiryByIndex)) && folder.check_unlocked().await.is_ok() {
                 expired.push(folder.clone());
             }
         }
@@ -59,8 +59,12 @@ pub async fn expired(
             break;
         }
         if !newest.copies().await?.complete.is_empty() {
-            let damage = verify(&newest, |_| {}).await?.damage.pop();
-            return damage.map_or(Ok(expired), Err);
+            let mut found = verify(&newest, |_| {}).await?;
+            return found
+                .damage
+                .pop()
+                .or(found.locked.pop())
+                .map_or(Ok(expired), Err);
         }
     }
     Ok(expired)

@@ -1,7 +1,6 @@
 //! The files of one archive.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::io::BufRead;
 use std::sync::Arc;
 
@@ -14,12 +13,14 @@ use serde::de::DeserializeOwned;
 
 use crate::changes::Layout;
 use crate::repository::PAGE;
-use crate::{Copies, End, Entry, Error, Info, Manifest, Repository, StoreError, checksum, lines};
+use crate::{
+    Copies, End, Entry, Error, FileName, Info, Keyed, Manifest, Packed, Repository, envelope, lines,
+};
 
 /// The problem of a file that is not there.
 pub(crate) const MISSING: &str = "is missing";
-const INFO: &str = "archive.json";
-const END: &str = "end.json";
+pub(crate) const INFO: &str = "archive.json";
+pub(crate) const END: &str = "end.json";
 pub(crate) const COPIES: &str = "copies";
 pub(crate) const MANIFEST: &str = "manifest.json";
 /// A restore from this copy has met a damaged file.
@@ -35,41 +36,6 @@ pub struct Folder {
     pub(crate) is_own: bool,
     /// What its `archive.json` said last.
     pub(crate) has_subfolders: Arc<Mutex<Option<bool>>>,
-}
-
-/// A file of lines that is ready to be stored.
-pub struct Packed {
-    checksum: String,
-    content: Bytes,
-}
-
-/// The name of a file of lines.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct FileName {
-    /// Orders the files. In a copy it is the number of the items up to the end of this file.
-    pub number: u64,
-    checksum: String,
-    pub(crate) layout: Layout,
-}
-
-impl FileName {
-    /// `None` for any other name.
-    pub fn parse(name: &str) -> Option<Self> {
-        let (number, checksum) = name.strip_suffix(".gz")?.split_once('-')?;
-        let parsed = Self {
-            number: number.parse().ok()?,
-            checksum: checksum.to_owned(),
-            layout: Layout::Flat,
-        };
-        let is_checksum = checksum.len() == 64 && checksum.bytes().all(|it| it.is_ascii_hexdigit());
-        (is_checksum && parsed.to_string() == name).then_some(parsed)
-    }
-}
-
-impl fmt::Display for FileName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:014}-{}.gz", self.number, self.checksum)
-    }
 }
 
 impl Folder {
@@ -92,9 +58,23 @@ impl Folder {
 
     /// `None` if there is no such archive.
     pub async fn info(&self) -> Result<Option<Info>, Error> {
-        let info: Option<Info> = self.read_json(&self.path(INFO)).await?;
-        *self.has_subfolders.lock() = info.as_ref().map(|it| it.has_subfolders);
+        Ok(self.keyed_info().await?.map(|it| it.content))
+    }
+
+    /// The same with its key.
+    pub async fn keyed_info(&self) -> Result<Option<Keyed<Info>>, Error> {
+        let info = self.repository.read_keyed::<Info>(&self.path(INFO)).await?;
+        *self.has_subfolders.lock() = info.as_ref().map(|it| it.content.has_subfolders);
         Ok(info)
+    }
+
+    /// What `archive.json` claims, also without its key. `None` if the file is missing, damaged or of a
+    /// later format, so this must not decide about a removal.
+    pub async fn described(&self) -> Result<Option<Info>, Error> {
+        match self.unverified().info().await {
+            Err(error) if error.is_about_file() => Ok(None),
+            info => info,
+        }
     }
 
     /// Like [`Self::info`], for an archive that must exist.
@@ -102,15 +82,17 @@ impl Folder {
         self.info().await?.ok_or_else(|| missing(self.path(INFO)))
     }
 
-    /// Creates the archive, or gives it subfolders.
+    /// Creates the archive, or gives it subfolders or another key.
     pub async fn write_info(&self, info: &Info) -> Result<(), Error> {
         let format = if info.has_subfolders {
-            checksum::WITH_SUBFOLDERS
+            envelope::WITH_SUBFOLDERS
         } else {
-            checksum::FORMAT
+            envelope::PLAIN
         };
+        let path = self.path(INFO);
+        let key = self.repository.writing_key(&path)?;
         self.repository
-            .put(&self.path(INFO), checksum::seal_as(format, info))
+            .put(&path, envelope::seal(&path, info, key, format))
             .await?;
         *self.has_subfolders.lock() = Some(info.has_subfolders);
         Ok(())
@@ -123,9 +105,7 @@ impl Folder {
 
     /// Records that the archive gets no further changes.
     pub async fn write_end(&self, end: End) -> Result<(), Error> {
-        self.repository
-            .put(&self.path(END), checksum::seal(&end))
-            .await
+        self.repository.write_json(&self.path(END), &end).await
     }
 
     /// The manifest of a copy that must be complete.
@@ -141,7 +121,7 @@ impl Folder {
             None => self.path(&format!("{COPIES}/*/{MANIFEST}")),
         };
         copies
-            .damage
+            .unreadable
             .first()
             .cloned()
             .unwrap_or_else(|| missing(path))
@@ -155,7 +135,7 @@ impl Folder {
             return Err(missing(self.in_copy(copy, name)));
         }
         self.repository
-            .put(&self.in_copy(copy, MANIFEST), checksum::seal(manifest))
+            .write_json(&self.in_copy(copy, MANIFEST), manifest)
             .await
     }
 
@@ -167,16 +147,32 @@ impl Folder {
             .await
     }
 
-    /// Writes a file of a copy. `number` counts the items up to its end.
+    /// Encodes a file of a copy.
+    pub async fn pack_items(&self, copy: u64, items: Vec<Bytes>) -> Result<Packed, Error> {
+        self.pack(&self.copy_path(copy), || Ok(lines::write_items(items)))
+            .await
+    }
+
+    /// Stores that file. `number` counts the items up to its end.
+    pub async fn store_items(
+        &self,
+        copy: u64,
+        number: u64,
+        file: Packed,
+    ) -> Result<FileName, Error> {
+        self.write_lines(&self.copy_path(copy), (Layout::Flat, number), file)
+            .await
+    }
+
+    /// Encodes and stores a file of a copy.
     pub async fn write_items(
         &self,
         copy: u64,
         number: u64,
         items: Vec<Bytes>,
     ) -> Result<FileName, Error> {
-        let packed = self.pack(|| Ok(lines::write_items(items))).await?;
-        self.write_lines(&self.copy_path(copy), (Layout::Flat, number), packed)
-            .await
+        let file = self.pack_items(copy, items).await?;
+        self.store_items(copy, number, file).await
     }
 
     /// Reads a file that a manifest names.
@@ -220,7 +216,7 @@ impl Folder {
 
     /// The error for a gap before this change file.
     pub fn gap_before(&self, name: &FileName) -> Error {
-        let path = self.any_change(name.layout, name.number.saturating_sub(1));
+        let path = self.any_change(Some(name), name.number.saturating_sub(1));
         Error::damaged(path, "is missing, or one before it")
     }
 
@@ -231,20 +227,23 @@ impl Folder {
         });
         let problem =
             format!("and one before it are from two copies of the cluster: restore to {time}");
-        Error::damaged(
-            self.path(&format!("{}/{name}", name.layout.folder(name.number))),
-            problem,
-        )
+        Error::damaged(self.change_path(name), problem)
+    }
+
+    pub(crate) fn change_path(&self, name: &FileName) -> String {
+        self.path(&format!("{}/{name}", name.layout.folder(name.number)))
     }
 
     /// The error for change files that end too early, after this one.
     pub(crate) fn ends_after(&self, last: Option<&FileName>) -> Error {
-        let (layout, number) = last.map_or((Layout::Flat, 0), |it| (it.layout, it.number));
-        missing(self.any_change(layout, number.saturating_add(1)))
+        let number = last.map_or(0, |it| it.number);
+        missing(self.any_change(last, number.saturating_add(1)))
     }
 
-    fn any_change(&self, layout: Layout, number: u64) -> String {
-        self.path(&format!("{}-*.gz", layout.stem(number)))
+    fn any_change(&self, neighbour: Option<&FileName>, number: u64) -> String {
+        let layout = neighbour.map_or(Layout::Flat, |it| it.layout);
+        let ending = neighbour.and_then(|it| it.key).map_or("gz", |_| "enc");
+        self.path(&format!("{}-*.{ending}", layout.stem(number)))
     }
 
     /// Makes the archive disappear: nothing offers or finds it afterwards. [`Self::purge`] frees
@@ -346,39 +345,8 @@ impl Folder {
         &self,
         path: &str,
     ) -> Result<Option<T>, Error> {
-        let file = self.repository.get(path).await?;
-        let content = file.map(|file| checksum::unseal(&file)).transpose();
-        content.map_err(|problem| Error::damaged(path, problem))
-    }
-
-    /// Encodes and compresses a file of lines.
-    pub(crate) async fn pack(
-        &self,
-        write: impl FnOnce() -> Result<Bytes, String> + Send + 'static,
-    ) -> Result<Packed, Error> {
-        let pack = || {
-            let content = write()?;
-            let checksum = checksum::sha256(&content);
-            Ok(Packed { checksum, content })
-        };
-        Ok(self.repository.compute(pack).await?.map_err(StoreError)?)
-    }
-
-    pub(crate) async fn write_lines(
-        &self,
-        folder: &str,
-        (layout, number): (Layout, u64),
-        Packed { checksum, content }: Packed,
-    ) -> Result<FileName, Error> {
-        let name = FileName {
-            number,
-            checksum,
-            layout,
-        };
-        self.repository
-            .put(&format!("{folder}/{name}"), content)
-            .await?;
-        Ok(name)
+        let read = self.repository.read_keyed(path).await?;
+        Ok(read.map(|it| it.content))
     }
 
     /// Checks a name from a manifest, before it becomes part of a path.
@@ -386,23 +354,8 @@ impl Folder {
         let invalid = || Error::damaged(self.path(COPIES), "has a manifest with an invalid name");
         FileName::parse(name).ok_or_else(invalid)
     }
-
-    pub(crate) async fn read_lines<T: Send + 'static>(
-        &self,
-        folder: &str,
-        name: FileName,
-        read: impl FnOnce(&mut dyn BufRead) -> Result<T, String> + Send + 'static,
-    ) -> Result<T, Error> {
-        let path = format!("{folder}/{name}");
-        let Some(file) = self.repository.get(&path).await? else {
-            return Err(missing(path));
-        };
-        let unpack = move || read(&mut checksum::unpack(&file, &name.checksum)?);
-        let content = self.repository.compute(unpack).await?;
-        content.map_err(|problem| Error::damaged(path, problem))
-    }
 }
 
-fn missing(path: String) -> Error {
+pub(crate) fn missing(path: String) -> Error {
     Error::damaged(path, MISSING)
 }

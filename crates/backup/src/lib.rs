@@ -22,6 +22,8 @@
 //!                       copies/ID/manifest.json     a Manifest. It is written last
 //! ```
 //!
+//! With a [key](BackupKey), files of lines are encrypted and end with `.KEY.enc`, and JSON is signed.
+//!
 //! Files of lines never change, and each read verifies a checksum. Two routers may write an archive at once,
 //! without locks. So change files may overlap and share a number. A reader goes in the order of the
 //! names, skips the positions that it has had, and fails at a gap.
@@ -31,6 +33,8 @@
 //! | [`Store`] | the interface of a directory or a bucket |
 //! | [`Repository`] | finds the archives in a store |
 //! | [`Folder`] | reads and writes the files of one archive |
+//! | [`Encryption`] | the keys, and which plain files a restore may use |
+//! | [`Usage`] | which keys an archive needs |
 //! | [`catalogue`] | which tables and triggers a cluster has |
 //! | [`stamps`] | tells a table's backups from those of a copy of its cluster |
 //! | [`Timeline`] | the times that a continuous archive offers |
@@ -50,14 +54,20 @@ mod mutant;
 pub mod catalogue;
 mod changes;
 mod checksum;
+mod cipher;
 mod clock;
 mod collect;
 mod copies;
+mod encryption;
+mod envelope;
 mod expiry;
 mod folder;
+mod hex;
+mod keys;
 mod lineage;
 mod lines;
 mod memory;
+mod packed;
 mod records;
 mod replay;
 mod repository;
@@ -67,16 +77,21 @@ mod summaries;
 #[cfg(test)]
 mod tests;
 mod timeline;
+mod usage;
 mod verify;
 
 pub use changes::{ChangeFiles, MOST_LAG};
 pub use clock::{ClockMemory, ClockReading, RetentionClock};
 pub use collect::{MAX_RECOVERY_DAYS, Retention, collect};
 pub use copies::Copies;
+pub use encryption::{Encryption, PlainFiles, Writing, accepting_line};
+pub use envelope::Keyed;
 pub use expiry::expired;
-pub use folder::{FileName, Folder, Packed};
+pub use folder::Folder;
+pub use keys::{BackupKey, KeyFile, KeyId, MAX_KEYS};
 pub use lines::ChangeLine;
 pub use memory::MemoryStore;
+pub use packed::{FileName, Packed, path_in_store};
 pub use records::{
     Definition, End, Ending, Gap, Header, Info, Manifest, Origin, Positions, Scheduled,
 };
@@ -85,6 +100,7 @@ pub use repository::{LISTED_AT_ONCE, Repository};
 pub use store::{Entry, Page, Refusal, Store, StoreError};
 pub use summaries::{FEW_BACKUPS, Summaries, Summary};
 pub use timeline::Timeline;
+pub use usage::{PlainNeed, Usage};
 pub use verify::{Verified, verify};
 
 /// An archive that got no file for this many milliseconds counts as one without a writer.
@@ -104,6 +120,15 @@ pub enum Error {
         /// What is wrong with it.
         problem: String,
     },
+    /// A file may be sound, but this process can't use it. It has a later format, its key is missing,
+    /// or it is plain and not accepted. That must never end an archive or remove a file.
+    #[error("the file {file} in the backup store {problem}")]
+    Locked {
+        /// Its path in the store.
+        file: String,
+        /// What it needs, and the cure.
+        problem: String,
+    },
 }
 
 impl Error {
@@ -112,6 +137,24 @@ impl Error {
             file: file.into(),
             problem: problem.into(),
         }
+    }
+
+    fn locked(file: &str, problem: String) -> Self {
+        if mutant!(LockedIsDamage) {
+            return Self::damaged(file, problem);
+        }
+        let file = file.to_owned();
+        Self::Locked { file, problem }
+    }
+
+    /// Whether a file is [locked](Self::Locked).
+    pub fn is_locked(&self) -> bool {
+        matches!(self, Self::Locked { .. })
+    }
+
+    /// Whether a file is damaged or locked. The store itself works then.
+    pub fn is_about_file(&self) -> bool {
+        !matches!(self, Self::Store(_))
     }
 
     /// Whether a file is cut, changed or missing.

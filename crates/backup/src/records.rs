@@ -35,7 +35,7 @@ pub struct Definition {
 /// The file `archive.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Info {
-    /// The table when the archive began.
+    /// The table when the archive began. In a history: or when its key last changed.
     pub table: Definition,
     /// The number of its items at that time.
     pub items: u64,
@@ -50,7 +50,7 @@ pub struct Info {
     pub sources: Vec<u32>,
     /// The archive continues one that broke.
     pub gap: Option<Gap>,
-    /// New change files go into subfolders. Only this field changes, once.
+    /// New change files go into subfolders. This changes at most once.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_subfolders: bool,
     /// `None` unless the cluster's schedule has made this backup.
@@ -119,6 +119,16 @@ pub struct Manifest {
     pub files: Vec<String>,
     /// In a backup on demand: the names of the change files to undo, oldest first.
     pub changes: Vec<String>,
+    /// See [`Header::backup_time`].
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        with = "text::optional"
+    )]
+    pub backup_time: Option<Timestamp>,
+    /// The [`Encryption::generation`](crate::Encryption::generation) in which the whole copy was made.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_generation: Option<u64>,
 }
 
 /// The first line of a change file.
@@ -136,6 +146,14 @@ pub struct Header {
     /// `None` if the router or the shards were too old to note it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
+    /// In an encrypted backup on demand: the [`Info::time`] that the writer has read. A restore
+    /// compares the two, because a forger may have replaced `archive.json` for a moment.
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        with = "text::optional"
+    )]
+    pub backup_time: Option<Timestamp>,
 }
 
 /// The round that has written a change file. It tells the files of a cluster from those of a copy.

@@ -20,7 +20,7 @@ use futures::stream::{self, StreamExt as _};
 use model::{IndexWrite, Key, Timestamp};
 use watchdog::tasks::spawn_owned;
 
-use crate::folder::MISSING;
+use crate::folder::{INFO, MANIFEST, MISSING};
 use crate::lineage::Lineage;
 use crate::{
     ChangeFiles, ChangeLine, Error, FileName, Folder, Header, MOST_LAG, Manifest, Positions,
@@ -33,6 +33,9 @@ const COPY: u32 = u32::MAX;
 const UNDO: u32 = u32::MAX - 1;
 /// How many change files are read ahead. Those of an idle table are many and small.
 const READ_AHEAD: usize = 3;
+/// The problem of a file that does not fit the time of a restore.
+pub(crate) const OTHER_TIME: &str =
+    "was changed during the backup or the restore: their times differ";
 
 /// A table that is being restored.
 #[async_trait]
@@ -77,8 +80,17 @@ pub async fn replay<T: Target>(
     time: Timestamp,
     target: &mut T,
 ) -> Result<(), T::Error> {
+    let folder = &folder.for_restore(time.millis());
     let info = folder.required_info().await?;
     let manifest = folder.manifest(copy).await?;
+    // The caller may have chosen the copy and the time from forged files.
+    let serves_time = match info.time {
+        Some(own) => own == time && is_for(manifest.backup_time, time),
+        None => manifest.highest <= time,
+    };
+    if !serves_time && !mutant!(RestoreTrustsChoice) {
+        return Err(Error::damaged(folder.in_copy(copy, MANIFEST), OTHER_TIME).into());
+    }
     let files = copy::Files {
         folder,
         copy,
@@ -91,6 +103,11 @@ pub async fn replay<T: Target>(
     } else {
         redo(folder, &manifest, time, target).await
     }
+}
+
+/// Whether a file with this [`Header::backup_time`] belongs to a backup of this time.
+pub(crate) fn is_for(recorded: Option<Timestamp>, time: Timestamp) -> bool {
+    recorded.is_none_or(|it| it == time)
 }
 
 /// Files may overlap. That does no harm: the earliest change of each key still comes last.
@@ -108,7 +125,10 @@ async fn undo<T: Target>(
     let reads = stream::iter(names).map(|name| begin_read(folder, name));
     let (mut files, mut last) = (reads.buffered(READ_AHEAD).boxed(), 0);
     while let Some(file) = files.next().await {
-        let (_, mut changes) = file?;
+        let (header, mut changes) = file?;
+        if !is_for(header.backup_time, time) {
+            return Err(Error::damaged(folder.path(INFO), OTHER_TIME).into());
+        }
         changes.retain(|change| change.timestamp > time);
         if !mutant!(UndoForwards) {
             changes.reverse();
@@ -148,6 +168,8 @@ async fn redo_from<T: Target>(
 ) -> Result<Option<Error>, T::Error> {
     let (mut names, mut files) = (folder.changes_from(first).await?, ReadAhead::new(folder));
     let (mut lineage, mut last) = (Lineage::default(), None);
+    // Another file may have the same changes. If not, this one explains what is lacking.
+    let mut locked = None;
     while let Some((name, file)) = files.next_of(&mut names).await? {
         let name = &*last.insert(name);
         let (header, changes) = match file {
@@ -156,11 +178,18 @@ async fn redo_from<T: Target>(
             Err(Error::Damaged { problem, .. }) if problem == MISSING || name.number < usual => {
                 continue;
             }
+            Err(error) if error.is_locked() => {
+                // A copy follows each change of the key, and the plain files before it are no cause.
+                if name.number >= usual || name.key.is_some() {
+                    locked = Some(error);
+                }
+                continue;
+            }
             file => file?,
         };
         lineage.check(folder, name, &header)?;
         if header.leaves_gap(had) {
-            return Ok(Some(folder.gap_before(name)));
+            return Ok(Some(locked.unwrap_or_else(|| folder.gap_before(name))));
         }
         let mut by_source: BTreeMap<u32, Vec<IndexWrite>> = BTreeMap::new();
         for ChangeLine {
@@ -202,14 +231,16 @@ async fn redo_from<T: Target>(
             {
                 match file {
                     Ok((header, _)) => lineage.check(folder, &rival, &header)?,
-                    Err(error) if !error.is_damage() => return Err(error.into()),
+                    Err(error) if !error.is_about_file() => return Err(error.into()),
                     Err(_) => {}
                 }
             }
             return Ok(None);
         }
     }
-    Ok(Some(folder.ends_after(last.as_ref())))
+    Ok(Some(
+        locked.unwrap_or_else(|| folder.ends_after(last.as_ref())),
+    ))
 }
 
 type ChangeFile = Result<(Header, Vec<ChangeLine>), Error>;
@@ -217,7 +248,10 @@ type ChangeFile = Result<(Header, Vec<ChangeLine>), Error>;
 /// A read must go on while the caller loads, or its time would run out.
 fn begin_read(folder: &Folder, name: FileName) -> BoxFuture<'static, ChangeFile> {
     let folder = folder.clone();
-    let read = spawn_owned(async move { folder.read_changes(&name).await });
+    let read = spawn_owned(async move {
+        folder.check_key(&name)?;
+        folder.read_changes(&name).await
+    });
     Box::pin(async { read.await.map_err(|error| StoreError(error.to_string()))? })
 }
 

@@ -9,7 +9,8 @@ use futures::future::try_join_all;
 use model::{ArchiveId, ClusterId, TableId};
 
 use crate::checksum::MAX_FILE_BYTES;
-use crate::{Entry, Error, Folder, Store, StoreError};
+use crate::encryption::Trust;
+use crate::{Encryption, Entry, Error, Folder, Store, StoreError};
 
 /// How many requests for small files or lists are made at a time.
 pub(crate) const AT_ONCE: usize = 16;
@@ -30,6 +31,8 @@ pub struct Repository {
     timeout: Duration,
     /// How many change files are listed at a time.
     pub(crate) page: usize,
+    pub(crate) encryption: Encryption,
+    pub(crate) trust: Trust,
 }
 
 impl Repository {
@@ -41,6 +44,8 @@ impl Repository {
             scheduler: None,
             timeout,
             page: LISTED_AT_ONCE,
+            encryption: Encryption::default(),
+            trust: Trust::PlainOrAuthentic,
         }
     }
 

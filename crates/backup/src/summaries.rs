@@ -9,7 +9,7 @@ use model::{ArchiveId, ClusterId, TableId};
 use serde::{Deserialize, Serialize};
 
 use crate::repository::AT_ONCE;
-use crate::{Error, Repository, Scheduled, checksum};
+use crate::{Error, Repository, Scheduled};
 
 /// Up to this many backups may be missing in the index. So a table with few has none.
 pub const FEW_BACKUPS: usize = 4;
@@ -34,10 +34,7 @@ fn path((cluster, table): (ClusterId, TableId)) -> String {
 impl Repository {
     /// What the index of a table has.
     pub async fn indexed(&self, table: (ClusterId, TableId)) -> Result<Summaries, Error> {
-        let file = self.get(&path(table)).await?;
-        Ok(file
-            .and_then(|it| checksum::unseal(&it).ok())
-            .unwrap_or_default())
+        self.read_cache(&path(table)).await
     }
 
     /// Takes all backups on demand of one of the cluster's own tables, in order, and updates its
@@ -75,7 +72,7 @@ impl Repository {
         }
         if found.len() > known + FEW_BACKUPS {
             // The next call reads them again if this fails.
-            drop(self.put(&path(table), checksum::seal(&found)).await);
+            drop(self.write_json(&path(table), &found).await);
         }
         Ok(found)
     }

@@ -14,7 +14,9 @@ use model::{ArchiveId, ClusterId, IndexWrite, Key, NodeId, Table, TableId, Times
 use super::*;
 
 mod clock;
+mod encryption;
 mod expiry;
+mod forgery;
 mod forks;
 mod leftovers;
 mod long_histories;
@@ -111,6 +113,8 @@ impl Archive {
             bytes: 0,
             files: vec![name.to_string()],
             changes: changes.to_vec(),
+            backup_time: None,
+            key_generation: None,
         };
         self.folder.write_manifest(millis, &manifest).await.unwrap();
     }
@@ -134,6 +138,7 @@ impl Archive {
             }
         };
         let header = Header {
+            backup_time: None,
             table: definition(),
             before: [(0, before)].into(),
             after: [(0, before + changes.len() as u64)].into(),
@@ -157,6 +162,7 @@ impl Archive {
             .serving(time)
             .ok_or_else(|| self.folder.lacks_copy(&copies))?;
         let mut items = Items::default();
+        let time = self.folder.required_info().await?.time.unwrap_or(time);
         replay(&self.folder, *copy, time, &mut items).await?;
         Ok(items.0.into_values().collect::<Vec<_>>().join(" "))
     }

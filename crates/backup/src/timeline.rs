@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use model::Timestamp;
 
-use crate::{ChangeFiles, Copies, Error, Folder, Header, MOST_LAG};
+use crate::{ChangeFiles, Copies, Error, Folder, Header, KeyId, MOST_LAG};
 
 /// Two writers may number their files differently. So the newest resolved time is searched in the
 /// files with this many numbers. Failed attempts may have left many files under one number.
@@ -19,8 +19,10 @@ pub struct Timeline {
     pub copies: Copies,
     /// The first line of the change file with the newest resolved time.
     pub newest: Option<Header>,
-    /// A later change file is damaged, so the archive should reach further.
-    pub damage: Option<Error>,
+    /// The key of that file.
+    pub newest_key: Option<KeyId>,
+    /// A later change file is damaged or locked, so the archive should reach further.
+    pub unreadable: Option<Error>,
 }
 
 impl Timeline {
@@ -57,7 +59,8 @@ impl Timeline {
         let mut timeline = Self {
             copies,
             newest: None,
-            damage: None,
+            newest_key: None,
+            unreadable: None,
         };
         let mut counted = last;
         while let Some((name, _)) = files.next_down_to(oldest).await? {
@@ -67,12 +70,13 @@ impl Timeline {
             match folder.read_header(&name).await {
                 Ok(header) if header.resolved > timeline.resolved() => {
                     timeline.newest = Some(header);
+                    timeline.newest_key = name.key;
                 }
                 Ok(header) if header.resolved == timeline.resolved() => {
                     counted = name.number.max(last.saturating_sub(MOST_REPEATS));
                 }
-                Err(error) if !error.is_damage() => return Err(error),
-                Err(error) if timeline.newest.is_none() => timeline.damage = Some(error),
+                Err(error) if !error.is_about_file() => return Err(error),
+                Err(error) if timeline.newest.is_none() => timeline.unreadable = Some(error),
                 Ok(_) | Err(_) => {}
             }
         }

@@ -1,10 +1,14 @@
 //! Checks an archive without restoring it: all checksums, all lines, and that no file is missing.
+//!
+//! Without its key, a file still has its checksum checked.
 
 use environment::join_all;
 use items::KeySchema;
 
+use crate::folder::INFO;
 use crate::lineage::Lineage;
-use crate::{Error, Folder, Manifest};
+use crate::replay::{OTHER_TIME, is_for};
+use crate::{Copies, Error, Folder, Manifest};
 
 /// How many files of a copy are checked at a time.
 const AT_ONCE: usize = 4;
@@ -18,18 +22,46 @@ pub struct Verified {
     pub checked: u64,
     /// One error for each file that is cut, changed or missing.
     pub damage: Vec<Error>,
+    /// One error for each missing key and each later format.
+    pub locked: Vec<Error>,
 }
 
 impl Verified {
     /// Counts a file. Only an error of the store ends the check.
-    fn note<T>(&mut self, read: Result<T, Error>) -> Result<Option<T>, Error> {
+    pub fn note<T>(&mut self, read: Result<T, Error>) -> Result<Option<T>, Error> {
         self.checked += 1;
         match read {
             Ok(content) => return Ok(Some(content)),
             Err(error) if error.is_damage() => self.damage.push(error),
+            Err(error) if error.is_locked() => self.note_locked(error),
             Err(error) => return Err(error),
         }
         Ok(None)
+    }
+
+    fn note_locked(&mut self, error: Error) {
+        let has_same_cause = |known: &Error| match (known, &error) {
+            (Error::Locked { problem: a, .. }, Error::Locked { problem: b, .. }) => a == b,
+            _ => false,
+        };
+        if !self.locked.iter().any(has_same_cause) {
+            self.locked.push(error);
+        }
+    }
+
+    /// The copies of an archive, also those whose keys are missing.
+    async fn copies(&mut self, folder: &Folder) -> Result<Copies, Error> {
+        let copies = folder.copies().await?;
+        for error in &copies.unreadable {
+            self.note::<()>(Err(error.clone()))?;
+        }
+        if copies.complete.is_empty() && copies.unreadable.is_empty() {
+            self.damage.push(folder.lacks_copy(&copies));
+        }
+        match copies.locked() {
+            Some(_) => folder.unverified().copies().await,
+            None => Ok(copies),
+        }
     }
 }
 
@@ -39,15 +71,15 @@ pub async fn verify(
     mut progress: impl FnMut(&Verified),
 ) -> Result<Verified, Error> {
     let mut found = Verified::default();
-    let Some(info) = found.note(folder.required_info().await)? else {
+    let mut info = found.note(folder.required_info().await)?;
+    if !found.locked.is_empty() {
+        info = found.note(folder.unverified().required_info().await)?;
+    }
+    let Some(info) = info else {
         return Ok(found);
     };
     found.note(folder.end().await)?;
-    let copies = folder.copies().await?;
-    found.damage.extend(copies.damage.iter().cloned());
-    if copies.complete.is_empty() && copies.damage.is_empty() {
-        found.damage.push(folder.lacks_copy(&copies));
-    }
+    let copies = found.copies(folder).await?;
     let mut changes = folder.changes_from(0).await?;
     // The check ends with the file that is the last one now.
     let (mut counted, mut count, mut last) = (changes.clone(), 0, None);
@@ -76,10 +108,23 @@ pub async fn verify(
                 progress(&found);
             }
         }
+        let mut times = vec![manifest.backup_time];
         for name in &manifest.changes {
             let read = async { folder.read_changes(&folder.in_manifest(name)?).await };
-            found.note(read.await)?;
+            times.extend(
+                found
+                    .note(read.await)?
+                    .map(|(header, _)| header.backup_time),
+            );
             progress(&found);
+        }
+        if info
+            .time
+            .is_some_and(|time| !times.iter().all(|it| is_for(*it, time)))
+        {
+            found
+                .damage
+                .push(Error::damaged(folder.path(INFO), OTHER_TIME));
         }
     }
     let oldest = copies.complete.first().map(|(_, it)| it);
@@ -95,7 +140,8 @@ pub async fn verify(
             for (&source, &before) in header.before.iter().filter(|_| oldest.is_none()) {
                 had.entry(source).or_insert(before);
             }
-            if header.leaves_gap(&had) && !follows_damage {
+            // Any locked file may have the changes that seem to be missing.
+            if header.leaves_gap(&had) && !follows_damage && found.locked.is_empty() {
                 found.damage.push(folder.gap_before(name));
             }
             fork = fork.or_else(|| lineage.check(folder, name, header).err());
@@ -106,7 +152,8 @@ pub async fn verify(
         progress(&found);
     }
     found.damage.extend(fork);
-    if info.time.is_none() && resolved < oldest.map(|it| it.highest) && !follows_damage {
+    let ends_early = info.time.is_none() && resolved < oldest.map(|it| it.highest);
+    if ends_early && !follows_damage && found.locked.is_empty() {
         found.damage.push(folder.ends_after(last.as_ref()));
     }
     Ok(found)

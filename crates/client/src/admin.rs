@@ -166,6 +166,29 @@ impl Client {
         .await
     }
 
+    /// Turns the encryption of backups off, or on with the routers' last key.
+    pub async fn set_backup_encryption(
+        &self,
+        is_on: bool,
+    ) -> Result<v1::SetBackupEncryptionResponse, Error> {
+        self.admin(Kind::Once, |attempt| {
+            let request = attempt.request(v1::SetBackupEncryptionRequest { off: !is_on });
+            async move { attempt.cluster().set_backup_encryption(request).await }
+        })
+        .await
+    }
+
+    /// One page of the archives in the backup store, with the keys that they need. `after` is empty,
+    /// or the field `next` of the last page.
+    pub async fn list_backup_keys(&self, after: &str) -> Result<v1::ListBackupKeysResponse, Error> {
+        self.admin(Kind::Read, |attempt| {
+            let after = after.to_owned();
+            let request = attempt.request(v1::ListBackupKeysRequest { after });
+            async move { attempt.cluster().list_backup_keys(request).await }
+        })
+        .await
+    }
+
     /// Frees a name that is held for a table which ZooKeeper has lost. Destroys nothing.
     pub async fn free_name(&self, name: &str) -> Result<v1::FreeNameResponse, Error> {
         self.admin(Kind::Write, |attempt| {

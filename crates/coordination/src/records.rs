@@ -221,6 +221,9 @@ pub struct RouterOffer {
     pub abilities: BTreeMap<String, String>,
     /// The keys of the work that it has begun, and that another router would have to begin again.
     pub begun: BTreeSet<u64>,
+    /// The ids of its backup keys, in the order of their file.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub backup_keys: Vec<String>,
 }
 
 impl RouterOffer {

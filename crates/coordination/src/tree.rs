@@ -18,6 +18,7 @@
 //! | `/backups` | persistent | [`BackupsRecord`](crate::records::BackupsRecord); created with the first report |
 //! | `/reports/<router>` | ephemeral | [`BackupsRecord`](crate::records::BackupsRecord): one router's part of `/backups`; the first one creates `/reports` |
 //! | `/backup-store` | persistent | [`BackupStoreRecord`](crate::records::BackupStoreRecord); created with the first write to the backup store |
+//! | `/backup-key` | persistent | the id of the key that encrypts backups, and those of the former ones |
 //! | `/catalogue` | persistent | the ids of the last catalogues that the cluster has written to the backup store |
 //! | `/keys-used` | persistent | [`KeysUsedRecord`](crate::records::KeysUsedRecord); created when an access key is first used |
 //! | `/maintenance` | persistent | [`MaintenanceRecord`](crate::records::MaintenanceRecord); created with the first hold, and never deleted |
@@ -97,6 +98,8 @@ pub enum Node {
     Report(RouterId),
     /// The mark of the cluster's backup store.
     BackupStore,
+    /// Which key encrypts the backups.
+    BackupKey,
     /// Which catalogues in the backup store are the cluster's own.
     Catalogue,
     /// When access keys were last used.
@@ -184,6 +187,7 @@ impl fmt::Display for Node {
             Self::Level => f.write_str("/level"),
             Self::Backups => f.write_str("/backups"),
             Self::BackupStore => f.write_str("/backup-store"),
+            Self::BackupKey => f.write_str("/backup-key"),
             Self::Catalogue => f.write_str("/catalogue"),
             Self::KeysUsed => f.write_str("/keys-used"),
             Self::Maintenance => f.write_str("/maintenance"),
@@ -250,6 +254,7 @@ fn parse_components(components: &[&str]) -> Option<Node> {
         ["level"] => Node::Level,
         ["backups"] => Node::Backups,
         ["backup-store"] => Node::BackupStore,
+        ["backup-key"] => Node::BackupKey,
         ["catalogue"] => Node::Catalogue,
         ["keys-used"] => Node::KeysUsed,
         ["maintenance"] => Node::Maintenance,

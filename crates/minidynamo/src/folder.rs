@@ -5,6 +5,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::Path;
 
+use ::backup::KeyFile;
 use dynamodb::access::{AccessKeys, KeyFiles};
 use tls::Files;
 
@@ -69,6 +70,19 @@ pub(crate) fn keys_with_policies(path: &Path) -> Result<AccessKeys, Failure> {
 pub(crate) fn key_files(path: &Path) -> Result<KeyFiles, Failure> {
     let open = |name: &str| read_named(&parent(path).join(name));
     Ok(KeyFiles::read(Ok(read(path)?), None, open))
+}
+
+/// The keys for backups. An empty file is refused, or a lost content would look like a choice.
+pub(crate) fn backup_keys(path: &Path) -> Result<KeyFile, Failure> {
+    let text = read_named(path).map_err(Failure::usage)?;
+    let keys = KeyFile::parse(&text).map_err(|why| invalid(path, why))?;
+    if keys.is_empty() {
+        return Err(invalid(
+            path,
+            "it has no key: put its content back, or run `minidynamo backup key create`",
+        ));
+    }
+    Ok(keys)
 }
 
 /// The text of a policy, or of another file that the access keys name.

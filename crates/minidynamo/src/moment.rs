@@ -29,6 +29,12 @@ pub(crate) fn parse(text: &str, now: u64) -> Result<u64, String> {
     })
 }
 
+/// Parses a date with its zone, for a setting that must mean the same after each restart.
+pub(crate) fn parse_fixed(text: &str) -> Result<u64, &'static str> {
+    date(&text.trim().to_ascii_uppercase())
+        .ok_or("expected a time with its zone, like '2027-03-01 14:30 UTC'")
+}
+
 /// Parses a date with its zone, or a duration after `now`. The moment must lie in the future.
 pub(crate) fn parse_future(text: &str, now: u64) -> Result<u64, &'static str> {
     let text = text.trim().to_ascii_uppercase();

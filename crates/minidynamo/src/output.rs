@@ -3,6 +3,7 @@
 //! Text is for people and may change. JSON is for scripts: neither its keys nor their order change.
 //! Each function here returns the complete text, so that it can be tested and written at once.
 
+pub(crate) mod backup_keys;
 pub(crate) mod backups;
 pub(crate) mod definition;
 pub mod describe;

@@ -57,6 +57,8 @@ impl Level {
     pub const LINKS: Self = Self::FORMAT_5;
     /// The process can't go back to 0.5.0.
     pub const FORMAT_6: Self = Self(15);
+    /// Routers know encrypted backups. An older one would end such a history.
+    pub const BACKUP_KEYS: Self = Self::FORMAT_6;
     /// The level of this version.
     pub const CURRENT: Self = Self::FORMAT_6;
     /// The level of [`LAST_RELEASE`].

@@ -56,6 +56,7 @@ pub use self::core::access::sources::{Sources, WebPage};
 pub use self::core::access::{Access, Demands};
 pub use self::core::activity::series::TableMetrics;
 pub use self::core::activity::slow::SlowLog;
+pub use self::core::background::encryption::{BackupEncryption, BackupKeyring};
 pub use self::core::background::protection::BackupPolicy;
 pub use self::core::background::report::TableBackups;
 pub use self::core::background::trigger_health::TriggerHealth;

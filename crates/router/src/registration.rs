@@ -43,7 +43,7 @@ use crate::core::health;
 use crate::core::session::Session;
 use crate::core::tables::held_names;
 use crate::core::transaction::takeover;
-use crate::work::backups::store_check;
+use crate::work::backups::{active_key, store_check};
 use crate::work::controller;
 use crate::work::duties;
 use crate::work::triggers::{Triggers, supervisor};
@@ -235,8 +235,9 @@ async fn serve(
     let admin = database.own_admin();
     let store = &*session.store;
     let _announcing = start_announcing(database, session, record);
-    let following = restarting("the list of tables", || {
-        sync.run(Arc::clone(&session.store), complete)
+    let following = restarting("the list of tables", || async {
+        active_key::learn(admin, store).await;
+        sync.run(Arc::clone(&session.store), complete).await
     });
     tokio::select! {
         biased;
@@ -255,6 +256,7 @@ async fn serve(
         () = restarting("recovering transactions", || takeover::run(&database.transactions, session)) =>
             "the watch on other routers has ended".to_owned(),
         never = restarting("the check of the backup store", || store_check::run(admin, store)) => match never {},
+        never = restarting("the backup key", || Box::pin(active_key::run(admin, store))) => match never {},
         never = restarting("the last use of keys", || last_used::run(admin, store)) => match never {},
         never = restarting("revoked keys", || revoked::run(admin, store)) => match never {},
     }

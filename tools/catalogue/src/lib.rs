@@ -1972,6 +1972,78 @@ catalogue! {
         needs: "two routers that advance differently",
         caught_by: Test("backup"),
     }
+    LockedIsDamage "locked-is-damage" {
+        mistake: "A file with an unknown key or a later format counts as damaged.",
+        violates: "a file that can't be read ends no archive",
+        needs: "a missing key",
+        caught_by: Test("backup"),
+    }
+    LockedManifestAbsent "locked-manifest-absent" {
+        mistake: "A clean-up goes on although a manifest is locked.",
+        violates: "a locked file stays, with all that it may need",
+        needs: "a missing key",
+        caught_by: Test("backup"),
+    }
+    NoAssociatedData "no-associated-data" {
+        mistake: "The encryption of a file does not cover its folder.",
+        violates: "a restore returns no forged items",
+        needs: "a change file from another archive",
+        caught_by: Test("backup"),
+    }
+    SignatureWithoutPath "signature-without-path" {
+        mistake: "The signature of a JSON file does not cover its path.",
+        violates: "a restore returns no forged items",
+        needs: "a file from another archive",
+        caught_by: Test("backup"),
+    }
+    PlainWriteWithoutKey "plain-write-without-key" {
+        mistake: "A router without the active key writes plain files.",
+        violates: "no item is readable in the store",
+        needs: "a missing key",
+        caught_by: Test("backup"),
+    }
+    PlainFileRestored "plain-file-restored" {
+        mistake: "A restore takes plain files for any time.",
+        violates: "a restore returns no forged items",
+        needs: "a plain file in place of an encrypted one",
+        caught_by: Test("backup"),
+    }
+    RestoreTrustsChoice "restore-trusts-choice" {
+        mistake: "A restore does not compare its time with the signed files.",
+        violates: "a restore returns no forged items",
+        needs: "a file that is forged only during the call",
+        caught_by: Test("backup"),
+    }
+    FormerKeyReturns "former-key-returns" {
+        mistake: "A former backup key becomes active again.",
+        violates: "a leaked key encrypts nothing after a rotation",
+        needs: "an old file on all routers",
+        caught_by: Test("router"),
+    }
+    StrayKeyActivated "stray-key-activated" {
+        mistake: "A backup key becomes active although its file lacks the active one.",
+        violates: "each offered time can be restored",
+        needs: "a wrong file on all routers",
+        caught_by: Test("router"),
+    }
+    RoundWithOldKey "round-with-old-key" {
+        mistake: "A round does not confirm its key with ZooKeeper.",
+        violates: "later restores need no plain file and no former key",
+        needs: "a router that has not heard of a new key",
+        caught_by: Test("router"),
+    }
+    RoundSignsClaims "round-signs-claims" {
+        mistake: "A round repeats the positions and the time of a plain file in an encrypted one.",
+        violates: "a restore returns no forged items",
+        needs: "a forged plain change file",
+        caught_by: Test("router"),
+    }
+    ForgedCatalogueSigned "forged-catalogue-signed" {
+        mistake: "A router continues and signs a plain catalogue that ZooKeeper does not know.",
+        violates: "a recovery takes nothing forged",
+        needs: "a forged plain catalogue",
+        caught_by: Test("router"),
+    }
     GcTakesUnreadableFile "gc-takes-unreadable-file" {
         mistake: "Garbage collection deletes an old change file that it can't read.",
         violates: "every offered time and backup can be restored",

@@ -565,6 +565,81 @@ pub struct Verification {
 pub struct AdoptBackupStoreRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AdoptBackupStoreResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupEncryption {
+    /// "on", "off" (by an operator), "waiting" (for the first key), "none" or "unknown".
+    #[prost(string, tag = "1")]
+    pub state: ::prost::alloc::string::String,
+    /// The id of the key that encrypts new files. Empty unless the state is "on".
+    #[prost(string, tag = "2")]
+    pub active_key: ::prost::alloc::string::String,
+    /// Why a new key is not active, or why the state is unknown.
+    #[prost(string, tag = "3")]
+    pub trouble: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetBackupEncryptionRequest {
+    /// True turns encryption off, and false turns it on.
+    #[prost(bool, tag = "1")]
+    pub off: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetBackupEncryptionResponse {
+    #[prost(message, optional, tag = "1")]
+    pub encryption: ::core::option::Option<BackupEncryption>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListBackupKeysRequest {
+    /// The field `next` of the last page, or empty.
+    #[prost(string, tag = "1")]
+    pub after: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListBackupKeysResponse {
+    #[prost(message, optional, tag = "1")]
+    pub encryption: ::core::option::Option<BackupEncryption>,
+    /// The ids in the file of the router that answers, oldest first.
+    #[prost(string, repeated, tag = "2")]
+    pub keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// A large archive appears on several pages, each time for other files.
+    #[prost(message, repeated, tag = "3")]
+    pub archives: ::prost::alloc::vec::Vec<ArchiveKeys>,
+    /// Empty on the last page.
+    #[prost(string, tag = "4")]
+    pub next: ::prost::alloc::string::String,
+}
+/// A backup, a history, or a cluster's catalogue.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ArchiveKeys {
+    /// Its path in the store.
+    #[prost(string, tag = "1")]
+    pub path: ::prost::alloc::string::String,
+    /// "backup", "history" or "catalogue".
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    /// The names of its table, and of a backup. Empty if they are unknown.
+    #[prost(string, tag = "3")]
+    pub table: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub name: ::prost::alloc::string::String,
+    /// It is under the present id of this cluster.
+    #[prost(bool, tag = "5")]
+    pub own: bool,
+    /// The ids of the keys that its files need.
+    #[prost(string, repeated, tag = "6")]
+    pub keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "7")]
+    pub plain_files: u64,
+    /// Restores to an earlier time need these plain files. In milliseconds since the Unix epoch.
+    #[prost(uint64, optional, tag = "8")]
+    pub plain_until_millis: ::core::option::Option<u64>,
+    /// That time still grows, because the history goes on and has no encrypted copy yet.
+    #[prost(bool, tag = "9")]
+    pub awaits_encrypted_copy: bool,
+    /// Why it may need further keys.
+    #[prost(string, tag = "10")]
+    pub trouble: ::prost::alloc::string::String,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AdvanceRetentionClockRequest {
     /// A time that has really passed, in milliseconds since the Unix epoch. Without it, the call only
@@ -675,6 +750,9 @@ pub struct StatusResponse {
     /// The number of access keys that RevokeKey has revoked.
     #[prost(uint32, tag = "31")]
     pub revoked_keys: u32,
+    /// Absent while the cluster has neither backups nor keys, and before 0.6.0.
+    #[prost(message, optional, tag = "32")]
+    pub backup_encryption: ::core::option::Option<BackupEncryption>,
     /// The names of tables that ZooKeeper has lost, and that may return. `notices` has them too.
     #[prost(string, repeated, tag = "40")]
     pub held_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -896,6 +974,9 @@ pub struct RouterStatus {
     /// Tells its files of access keys and policies apart from others.
     #[prost(fixed32, optional, tag = "8")]
     pub keys_checksum: ::core::option::Option<u32>,
+    /// The ids of its backup keys, oldest first.
+    #[prost(string, repeated, tag = "10")]
+    pub backup_keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The stuck parts and the panicked tasks of its process. Empty if there are none.
     #[prost(string, tag = "9")]
     pub trouble: ::prost::alloc::string::String,
@@ -3230,6 +3311,57 @@ pub mod cluster_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Turns the encryption of backups off, or on with the routers' last key, which also replaces a lost
+        /// key. Fails with CONDITION_FAILED if that key can't become active. Safe to repeat.
+        pub async fn set_backup_encryption(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetBackupEncryptionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetBackupEncryptionResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/minidynamo.v1.Cluster/SetBackupEncryption",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("minidynamo.v1.Cluster", "SetBackupEncryption"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// One page of the archives in the backup store, with the keys that they need.
+        pub async fn list_backup_keys(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListBackupKeysRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListBackupKeysResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/minidynamo.v1.Cluster/ListBackupKeys",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("minidynamo.v1.Cluster", "ListBackupKeys"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Lists all data nodes that are members, and forgotten ones that still have replicas in a table's
         /// placement.
         pub async fn list_nodes(
@@ -3641,6 +3773,23 @@ pub mod cluster_server {
             tonic::Response<super::AdvanceRetentionClockResponse>,
             tonic::Status,
         >;
+        /// Turns the encryption of backups off, or on with the routers' last key, which also replaces a lost
+        /// key. Fails with CONDITION_FAILED if that key can't become active. Safe to repeat.
+        async fn set_backup_encryption(
+            &self,
+            request: tonic::Request<super::SetBackupEncryptionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetBackupEncryptionResponse>,
+            tonic::Status,
+        >;
+        /// One page of the archives in the backup store, with the keys that they need.
+        async fn list_backup_keys(
+            &self,
+            request: tonic::Request<super::ListBackupKeysRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListBackupKeysResponse>,
+            tonic::Status,
+        >;
         /// Lists all data nodes that are members, and forgotten ones that still have replicas in a table's
         /// placement.
         async fn list_nodes(
@@ -4006,6 +4155,96 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AdvanceRetentionClockSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/minidynamo.v1.Cluster/SetBackupEncryption" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetBackupEncryptionSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::SetBackupEncryptionRequest>
+                    for SetBackupEncryptionSvc<T> {
+                        type Response = super::SetBackupEncryptionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetBackupEncryptionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::set_backup_encryption(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetBackupEncryptionSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/minidynamo.v1.Cluster/ListBackupKeys" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListBackupKeysSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::ListBackupKeysRequest>
+                    for ListBackupKeysSvc<T> {
+                        type Response = super::ListBackupKeysResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListBackupKeysRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::list_backup_keys(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListBackupKeysSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

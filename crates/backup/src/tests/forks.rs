@@ -13,6 +13,7 @@ impl Archive {
             follows.insert(round(writer));
         }
         let header = Header {
+            backup_time: None,
             table: definition(),
             before: [(0, 4)].into(),
             after: [(0, 4)].into(),

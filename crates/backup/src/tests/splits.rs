@@ -11,6 +11,7 @@ async fn split() -> Archive {
     for (position, text) in [(4, None), (5, Some("a=50")), (6, Some("c=60"))] {
         let after = Positions::from([(0, 4), (UPPER, position)]);
         let header = Header {
+            backup_time: None,
             table: definition(),
             before: std::mem::replace(&mut before, after.clone()),
             after,

@@ -40,6 +40,8 @@ pub enum Status {
     Available,
     /// It can't be restored, for this reason.
     Failed(String),
+    /// It may be sound, but the router can't read it, for this reason.
+    Locked(String),
     /// It can be restored to any millisecond of a window.
     Continuous {
         /// The window.
@@ -189,6 +191,10 @@ impl Backup {
             Status::Failed(reason) => {
                 details["FailureMessage"] = reason.as_str().into();
                 "FAILED"
+            }
+            Status::Locked(reason) => {
+                details["FailureMessage"] = reason.as_str().into();
+                "LOCKED"
             }
             Status::Continuous {
                 window,

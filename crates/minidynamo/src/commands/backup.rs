@@ -1,17 +1,19 @@
-//! `backup create`, `list`, `delete`, `enable`, `disable`, `verify`, `try-store`, `adopt-store` and
-//! `advance-clock`
+//! `backup create`, `list`, `delete`, `enable`, `disable`, `key`, `verify`, `cat`, `try-store`,
+//! `adopt-store` and `advance-clock`
 //!
-//! All but the last four send DynamoDB's calls for backups to a router. The cluster does the work,
+//! The first five send DynamoDB's calls for backups to a router. The cluster does the work,
 //! and the commands only wait for it.
 
 mod adopt_store;
 mod advance_clock;
+mod cat;
 pub(crate) mod catalog;
 mod continuous;
 mod create;
 mod delays;
 mod delete;
 mod expired;
+pub(crate) mod key;
 mod list;
 mod try_store;
 mod verify;
@@ -52,8 +54,12 @@ enum Command {
     Enable(continuous::EnableArgs),
     /// Turn point-in-time recovery off. The history stays
     Disable(continuous::DisableArgs),
+    /// Create and list the keys that encrypt backups
+    Key(key::Args),
     /// Check the files of backups. Needs no cluster
     Verify(verify::Args),
+    /// Print the items or changes in one file of a backup. Needs no cluster
+    Cat(cat::Args),
     /// Write, read, list and delete one file in a backup store. Needs no cluster
     TryStore(try_store::Args),
     /// Accept the routers' new --backup-store, and refuse the old one
@@ -70,6 +76,8 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
         Command::Delete(args) => delete::run(args, context).await,
         Command::Enable(args) => continuous::enable(args, context).await,
         Command::Disable(args) => continuous::disable(args, context).await,
+        Command::Key(args) => key::run(args, context).await,
+        Command::Cat(args) => cat::run(args, context).await,
         Command::Verify(args) => verify::run(args, context).await,
         Command::TryStore(args) => try_store::run(args, context).await,
         Command::AdoptStore => adopt_store::run(context).await,

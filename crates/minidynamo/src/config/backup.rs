@@ -1,6 +1,7 @@
 //! Where routers keep backups, and the buckets for `ExportTableToPointInTime` and `ImportTable`.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,8 +9,8 @@ use ::backup::{MAX_RECOVERY_DAYS, Store};
 use router::BackupPolicy;
 use serde::{Deserialize, Serialize};
 
-use crate::duration;
 use crate::failure::Failure;
+use crate::{duration, moment};
 
 /// The range of `every` and `keep`. Clients can't show dates in the far future.
 const PERIODS: std::ops::RangeInclusive<Duration> =
@@ -30,6 +31,19 @@ pub struct Settings {
     )]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub store: Option<String>,
+    /// Encrypt backups with the keys in this file, from `minidynamo backup key create` [default: none]
+    #[arg(id = "backup_keys", long = "backup-keys", value_name = "FILE")]
+    #[arg(env = "MINIDYNAMO_BACKUP_KEYS", hide_env = true)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keys: Option<PathBuf>,
+    /// With keys, restore from unencrypted files only to times before this one [default: never]
+    #[arg(long = "backup-accept-plain-until", value_name = "TIME")]
+    #[arg(env = "MINIDYNAMO_BACKUP_ACCEPT_PLAIN_UNTIL", hide_env = true)]
+    #[serde(
+        deserialize_with = "read_time",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub accept_plain_until: Option<String>,
     /// Turn point-in-time recovery on for every table, with this period: 1 to 35 [default: off]
     #[arg(long = "backup-recovery-days", value_name = "DAYS")]
     #[arg(env = "MINIDYNAMO_BACKUP_RECOVERY_DAYS", hide_env = true)]
@@ -81,11 +95,22 @@ fn read_period<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Durat
     period.map(Some).map_err(serde::de::Error::custom)
 }
 
+/// TOML also has times without quotes.
+fn read_time<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
+    Ok(Some(match toml::Value::deserialize(from)? {
+        toml::Value::String(text) => text,
+        toml::Value::Datetime(time) => time.to_string(),
+        other => other.to_string(),
+    }))
+}
+
 /// The stores that the settings name.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Stores {
     pub(crate) backups: Option<Arc<dyn Store>>,
     policy: BackupPolicy,
+    has_keys: bool,
+    accept_plain_until: Option<u64>,
     pub(crate) export_buckets: BTreeMap<String, Arc<dyn Store>>,
     pub(crate) export_bucket_urls: BTreeMap<String, String>,
 }
@@ -145,8 +170,14 @@ impl Settings {
             };
             export_bucket_urls.insert(name.to_owned(), url);
         }
+        let accept_plain_until = self.accept_plain_until.as_deref().map(moment::parse_fixed);
+        let accept_plain_until = accept_plain_until
+            .transpose()
+            .map_err(|why| Failure::usage(format!("--backup-accept-plain-until: {why}")))?;
         Ok(Stores {
             backups,
+            has_keys: self.keys.is_some(),
+            accept_plain_until,
             policy: self.policy().map_err(Failure::usage)?,
             export_buckets,
             export_bucket_urls,
@@ -178,6 +209,12 @@ impl Stores {
                 "--backup-every and --backup-recovery-days need a backup store: add --backup-store",
             ));
         }
+        if self.backups.is_none() && self.has_keys {
+            return Err(Failure::usage(
+                "--backup-keys needs a backup store: add --backup-store",
+            ));
+        }
+        options.accept_plain_until = self.accept_plain_until;
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         options.timing.backups.files_at_once = (cores / 2).clamp(2, 8);
         options.backup_policy = self.policy;
@@ -217,6 +254,28 @@ mod tests {
             ("every = '1h'\nkeep = '999999999999d'", "to 36500d"),
         ] {
             assert!(policy(text).unwrap_err().contains(said), "{text}");
+        }
+    }
+
+    #[test]
+    fn plain_files_are_accepted_until_a_fixed_time_with_a_zone() {
+        let until = |line: &str| {
+            let stores = toml::from_str::<Settings>(line).unwrap().open();
+            stores.ok().and_then(|it| it.accept_plain_until)
+        };
+        assert_eq!(until(&::backup::accepting_line(60_001)), Some(60_001));
+        for (value, expected) in [
+            ("'1970-01-01 00:01 UTC'", Some(60_000)),
+            ("1970-01-01T00:01:00Z", Some(60_000)),
+            ("'1970-01-01 00:01'", None),
+            ("'0s ago'", None),
+            ("true", None),
+        ] {
+            assert_eq!(
+                until(&format!("accept_plain_until = {value}")),
+                expected,
+                "{value}"
+            );
         }
     }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::duration;
 use crate::size::Size;
+use crate::{duration, moment};
 
 const UNSET: &str = "not set";
 
@@ -16,6 +16,12 @@ pub(crate) fn of(options: &router::Options) -> BTreeMap<String, String> {
     let functions = options.functions.as_deref();
     let has_endpoint = functions.is_some_and(router::Functions::has_all_names);
     let mut settings = vec![
+        (
+            "--backup-accept-plain-until",
+            options
+                .accept_plain_until
+                .map_or_else(|| UNSET.to_owned(), moment::format),
+        ),
         ("--backup-every", period(policy.every_millis)),
         ("--backup-keep", period(policy.keep_millis)),
         ("--backup-recovery-days", number(policy.recovery_days)),

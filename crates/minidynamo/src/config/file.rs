@@ -207,6 +207,8 @@ mod tests {
                 stream_shard_age: Some(Duration::ZERO),
             },
             backup: backup::Settings {
+                keys: Some("/etc/minidynamo/backup.keys".into()),
+                accept_plain_until: Some("2027-03-01T14:30:00Z".to_owned()),
                 store: Some(String::new()),
                 export_buckets: Some(Vec::new()),
                 recovery_days: Some(1),

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::table::{self, Column, cell};
 use super::units;
-use crate::commands::backup::catalog::Backup;
+use crate::commands::backup::catalog::{Backup, Status};
 use crate::moment;
 
 /// The backups on demand, the histories for point-in-time restore, and why some have failed.
@@ -12,7 +12,12 @@ pub(crate) fn list(backups: &[Backup]) -> String {
     let (histories, on_demand): (Vec<_>, Vec<_>) = backups.iter().partition(|it| it.continuous);
     let failures = backups.iter().filter_map(|it| {
         let failure = it.failure.as_ref()?;
-        Some(format!("{} has failed: {failure}\n", it.label()))
+        let what = if it.status == Status::Locked {
+            "is locked"
+        } else {
+            "has failed"
+        };
+        Some(format!("{} {what}: {failure}\n", it.label()))
     });
     let parts = [
         on_demand_table(&on_demand),

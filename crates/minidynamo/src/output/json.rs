@@ -226,6 +226,8 @@ pub fn status(status: &v1::StatusResponse) -> String {
         revoked_keys: Option<std::num::NonZeroU32>,
         #[serde(skip_serializing_if = "<[_]>::is_empty")]
         held_names: &'a [String],
+        #[serde(skip_serializing_if = "Option::is_none")]
+        backup_encryption: Option<serde_json::Value>,
     }
     #[derive(Serialize)]
     struct AccessKey<'a> {
@@ -260,6 +262,8 @@ pub fn status(status: &v1::StatusResponse) -> String {
         dynamodb_address: &'a str,
         #[serde(skip_serializing_if = "str::is_empty")]
         backup_store_trouble: &'a str,
+        #[serde(skip_serializing_if = "<[_]>::is_empty")]
+        backup_keys: &'a [String],
         #[serde(skip_serializing_if = "str::is_empty")]
         trouble: &'a str,
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -291,6 +295,10 @@ pub fn status(status: &v1::StatusResponse) -> String {
             .ok(),
         revoked_keys: status.revoked_keys.try_into().ok(),
         held_names: &status.held_names,
+        backup_encryption: status
+            .backup_encryption
+            .as_ref()
+            .map(super::backup_keys::state_json),
         access_keys: access_keys.collect(),
         triggers: status.triggers.iter().map(Into::into).collect(),
         zones: status.zones.iter().map(Into::into).collect(),
@@ -315,6 +323,7 @@ pub fn status(status: &v1::StatusResponse) -> String {
                 release: &router.release,
                 dynamodb_address: &router.dynamodb_address,
                 backup_store_trouble: &router.backup_store_trouble,
+                backup_keys: &router.backup_keys,
                 trouble: &router.trouble,
                 zookeeper_distance_millis: router.zookeeper_distance_millis.try_into().ok(),
             })

@@ -50,6 +50,12 @@ pub(crate) fn cluster_with(status: &StatusResponse, internal: u32, wide: bool) -
     parts.extend(Some(releases(status) + &credentials(status)).filter(|it| !it.is_empty()));
     parts.extend(zones::parts(status, wide));
     parts.extend(file_checks::table(&status.nodes, wide));
+    parts.extend(
+        status
+            .backup_encryption
+            .as_ref()
+            .map(super::backup_keys::state),
+    );
     parts.extend(backups::table(&status.backups));
     parts.extend(super::triggers::table(&status.triggers, wide));
     if !status.access_keys.is_empty() {

@@ -88,7 +88,7 @@ pub fn run(args: &Args, mut doubts: Vec<String>) -> Result<(), Failure> {
             config::section("log", &log)?,
         ]);
     }
-    let security = Security::new(&security, &dynamodb)?;
+    let security = Security::new(&security, &dynamodb, &backup)?;
     let plan = Plan::of(&settings, &dynamodb, &zookeeper, &raft, security)?;
     let plan = Plan {
         controls: controls(args, &plan)?,

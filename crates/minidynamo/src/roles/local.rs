@@ -57,6 +57,7 @@ pub fn run(args: &Args, doubts: Vec<String>) -> Result<(), Failure> {
         security: Arc::new(Security::new(
             &args.security,
             &dynamodb::Settings::default(),
+            &args.backup,
         )?),
         stores: args.backup.open()?,
         functions: args.triggers.open_for_development(

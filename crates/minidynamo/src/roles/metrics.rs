@@ -328,7 +328,8 @@ fn add_router(text: &mut Exposition, metrics: &router::Metrics) {
         ),
         (
             "minidynamo_backup_store_trouble",
-            "1 if this router's backup store is missing, fails, or is not the cluster's.",
+            "1 if this router's backup store is missing, fails, or is not the cluster's, or if the router \
+             lacks the active backup key.",
             usize::from(metrics.has_backup_store_trouble),
         ),
     ] {
@@ -337,7 +338,28 @@ fn add_router(text: &mut Exposition, metrics: &router::Metrics) {
     add_tables(text, &metrics.tables);
     add_scheduler(text, &metrics.scheduler);
     add_backups(text, &metrics.backups);
+    add_backup_keys(text, &metrics.backup_encryption);
     add_triggers(text, &metrics.triggers);
+}
+
+fn add_backup_keys(text: &mut Exposition, encryption: &router::BackupEncryption) {
+    text.gauge(
+        "minidynamo_backup_encrypted",
+        "1 if a backup key is active.",
+        usize::from(encryption.active_key.is_some()),
+    );
+    text.gauge(
+        "minidynamo_backup_key_waiting",
+        "1 if a router's last backup key can't become active, or the active key is unknown.",
+        usize::from(encryption.trouble.is_some()),
+    );
+    text.add(
+        "minidynamo_backup_key_missing",
+        "gauge",
+        "1 if this router lacks the active backup key. Labels: `key` (its id, or none).",
+        &[("key", encryption.active_key.as_deref().unwrap_or("none"))],
+        usize::from(encryption.lacks_key),
+    );
 }
 
 fn add_tables(text: &mut Exposition, tables: &[router::TableMetrics]) {

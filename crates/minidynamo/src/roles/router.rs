@@ -39,7 +39,7 @@ pub fn run(args: &Args, mut doubts: Vec<String>) -> Result<(), Failure> {
         ]);
     }
     let hosts = config::required(settings.zookeeper.clone(), "router", "zookeeper")?;
-    let security = Arc::new(Security::new(&security, &dynamodb)?);
+    let security = Arc::new(Security::new(&security, &dynamodb, &backup)?);
     let sessions = Sessions::new(&hosts, settings.session_timeout, &zookeeper, &security)?;
     let exit_when_stuck = settings.exit_when_stuck.unwrap_or_default();
     let admin_listen = settings.admin_listen.unwrap_or(ROUTER_ADMIN_LISTEN);

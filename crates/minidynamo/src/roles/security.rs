@@ -1,4 +1,4 @@
-//! The certificates, access keys, policies and audit log of a process.
+//! The certificates, access keys, policies, backup keys and audit log of a process.
 //!
 //! The process reads the files again every 10 s, and on SIGHUP. If one is invalid, it keeps its old
 //! version and warns. At the start, the same is an error. So a missing file never opens a port.
@@ -9,19 +9,22 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ::backup::KeyFile;
 use ::dynamodb::access::KeyFiles;
 use environment::{Incoming, Network, Protection, Socket, Tcp};
 use futures::future::BoxFuture;
 use locks::Mutex;
+use model::Level;
+use model::level::COMPATIBLE_WITH;
 use pulse::Work;
-use router::{Access, AuditLog, Demands, Keyring};
+use router::{Access, AuditLog, BackupKeyring, Demands, Keyring};
 use tls::{Admits, Certificates, Files, Secured};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 use tracing::{info, warn};
 use watchdog::tasks::{restarting_on_thread, spawn_loop};
 
-use crate::config::{dynamodb, security};
+use crate::config::{backup, compatibility, dynamodb, security};
 use crate::failure::Failure;
 use crate::folder::{self, KEYS, ZOOKEEPER_PEM};
 use crate::moment;
@@ -40,6 +43,7 @@ const INSECURE: &str = "--insecure-listen lets in clients without TLS or a key: 
 pub(super) struct Security {
     certificates: Option<(PathBuf, Arc<Certificates>)>,
     keys: Option<(PathBuf, Arc<Keyring>)>,
+    backup_keys: Option<(PathBuf, Arc<BackupKeyring>)>,
     audit_log: Option<Arc<AuditLog>>,
     /// `--insecure-listen` together with `--certs`.
     allows_plaintext: bool,
@@ -50,8 +54,14 @@ pub(super) struct Security {
     reload: Notify,
 }
 
-/// One reading of the certificates and of the keys with their policies.
-type Reading = (Option<Result<Files, String>>, Option<KeyFiles>);
+/// One reading of the files.
+#[derive(Default, PartialEq)]
+struct Reading {
+    certificates: Option<Result<Files, String>>,
+    /// With their policies.
+    keys: Option<KeyFiles>,
+    backup_keys: Option<Result<KeyFile, String>>,
+}
 
 impl Security {
     /// For a data node alone, which has no clients.
@@ -72,6 +82,7 @@ impl Security {
     pub(super) fn new(
         settings: &security::Settings,
         dynamodb: &dynamodb::Settings,
+        backup: &backup::Settings,
     ) -> Result<Self, Failure> {
         let certs = settings.certs.as_deref();
         let of_datanode = Self::of_datanode(certs, dynamodb.insecure_listen == Some(true))?;
@@ -94,6 +105,7 @@ impl Security {
             .or_else(|| Some(certs?.join(KEYS)));
         Ok(Self {
             keys: keys.map(load).transpose()?,
+            backup_keys: backup.keys.clone().map(load_backup_keys).transpose()?,
             audit_log: settings.audit_log.as_deref().map(open).transpose()?,
             ..of_datanode
         })
@@ -142,6 +154,9 @@ impl Security {
 
     pub(super) fn give_to(self: &Arc<Self>, router: &mut router::Options) {
         router.environment.network = self.network(Admits::Clients);
+        if let Some((_, keyring)) = &self.backup_keys {
+            router.backup_keys = Arc::clone(keyring);
+        }
         router.access = Access {
             keyring: self.keys.as_ref().map(|(_, keyring)| Arc::clone(keyring)),
             demands: match &self.certificates {
@@ -202,9 +217,10 @@ impl Security {
         if !watchdog::report().hung.contains(&Work::KeyFiles) {
             return None;
         }
-        let (words, path) = match &self.keys {
-            Some((path, _)) => (api::STALE_KEYS, path.as_path()),
-            None => ("still uses the old certificates", self.certificates()?.0),
+        let (words, path) = match (&self.keys, &self.backup_keys) {
+            (Some((path, _)), _) => (api::STALE_KEYS, path.as_path()),
+            (None, Some((path, _))) => ("still uses the old backup keys", path.as_path()),
+            (None, None) => ("still uses the old certificates", self.certificates()?.0),
         };
         Some(format!(
             "{words} of {}: reading the keys and certificates hangs",
@@ -215,7 +231,7 @@ impl Security {
     /// Has the files read again now. Returns whether there are any.
     pub(super) fn request_reload(&self) -> bool {
         self.reload.notify_one();
-        self.certificates.is_some() || self.keys.is_some()
+        self.certificates.is_some() || self.keys.is_some() || self.backup_keys.is_some()
     }
 
     /// Reads the files again and again, and logs each new warning.
@@ -249,7 +265,7 @@ impl Security {
     fn reload(&self) {
         let _busy = pulse::busy(Work::KeyFiles);
         let first = self.read();
-        if first == (None, None) {
+        if first == Reading::default() {
             return;
         }
         std::thread::sleep(SETTLE_TIME);
@@ -269,10 +285,18 @@ impl Security {
             let open = |name: &str| folder::read_named(&folder::parent(path).join(name));
             keyring.read(folder::read(path).map_err(message), open)
         });
-        (files.map(|it| it.map_err(message)), keys)
+        let backup_keys = self
+            .backup_keys
+            .as_ref()
+            .map(|(path, _)| folder::backup_keys(path));
+        Reading {
+            certificates: files.map(|it| it.map_err(message)),
+            keys,
+            backup_keys: backup_keys.map(|it| it.map_err(message)),
+        }
     }
 
-    fn apply(&self, (files, keys): Reading) {
+    fn apply(&self, reading: Reading) {
         let mut warnings = self.exposed_files();
         let mut report = |what: &str, path: &Path, result: Result<bool, String>| match result {
             Ok(true) => info!("read new {what} from {}", path.display()),
@@ -282,7 +306,9 @@ impl Security {
                 path.display()
             )),
         };
-        if let (Some((path, certificates)), Some(files)) = (self.certificates(), files) {
+        if let (Some((path, certificates)), Some(files)) =
+            (self.certificates(), reading.certificates)
+        {
             let renew = |files| {
                 certificates
                     .renew(files, now())
@@ -290,8 +316,11 @@ impl Security {
             };
             report("certificates", path, files.and_then(renew));
         }
-        if let (Some((path, keyring)), Some(files)) = (&self.keys, keys) {
+        if let (Some((path, keyring)), Some(files)) = (&self.keys, reading.keys) {
             report("access keys", path, Ok(keyring.reload_files(files)));
+        }
+        if let (Some((path, keyring)), Some(keys)) = (&self.backup_keys, reading.backup_keys) {
+            report("backup keys", path, keys.map(|it| keyring.set(it)));
         }
         *self.of_files.lock() = warnings;
     }
@@ -304,7 +333,8 @@ impl Security {
         let paths = folder
             .iter()
             .flatten()
-            .chain(self.keys.as_ref().map(|(path, _)| path));
+            .chain(self.keys.as_ref().map(|(path, _)| path))
+            .chain(self.backup_keys.as_ref().map(|(path, _)| path));
         paths.filter_map(|path| folder::exposed(path)).collect()
     }
 
@@ -314,6 +344,17 @@ impl Security {
             log.close(timeout);
         }
     }
+}
+
+fn load_backup_keys(path: PathBuf) -> Result<(PathBuf, Arc<BackupKeyring>), Failure> {
+    if compatibility::level()? < Level::BACKUP_KEYS {
+        return Err(Failure::usage(format!(
+            "an earlier release can't read encrypted backups: remove --backup-keys, or finish the upgrade by removing {COMPATIBLE_WITH}"
+        )));
+    }
+    let keyring = BackupKeyring::default();
+    keyring.set(folder::backup_keys(&path)?);
+    Ok((path, Arc::new(keyring)))
 }
 
 /// Many policies can have warnings, which would hide all others.

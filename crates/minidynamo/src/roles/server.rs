@@ -49,7 +49,7 @@ pub fn run(args: &Args, mut doubts: Vec<String>) -> Result<(), Failure> {
     let data_dir = config::required(settings.data_dir.clone(), "server", "data-dir")?;
     let exit_when_stuck = settings.exit_when_stuck.unwrap_or_default();
     let admin_listen = settings.admin_listen.unwrap_or(ROUTER_ADMIN_LISTEN);
-    let security = Arc::new(Security::new(&security, &dynamodb)?);
+    let security = Arc::new(Security::new(&security, &dynamodb, &backup)?);
     let sessions = Sessions::new(&hosts, settings.session_timeout, &zookeeper, &security)?;
     let (node, router) = settings.parts(&mut dynamodb)?;
     let mut node = node_role::options(node, data_dir, &raft, &sessions, &security)?;

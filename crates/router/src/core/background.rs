@@ -10,6 +10,8 @@
 //! | [`roster`] | decides which router does a piece of work |
 //! | [`share`] | says what this router offers, and which work it owns |
 //! | [`store_writes`] | decides whether it can write to the backup store |
+//! | [`key_record`] | decides which key encrypts the backups |
+//! | [`encryption`] | says what follows from that for this router |
 //! | [`reporter`] | repeats a step, and notes why it waits |
 //! | [`report`] | brings these notes to all routers, for `status` |
 //! | [`protection`] | tells which tables lack the backups that all should have |
@@ -21,6 +23,8 @@
 
 pub(crate) mod backoff;
 pub(crate) mod changes;
+pub(crate) mod encryption;
+pub(crate) mod key_record;
 pub(crate) mod loader;
 pub(crate) mod protection;
 pub(crate) mod reader;

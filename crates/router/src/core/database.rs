@@ -53,7 +53,7 @@ pub(crate) use self::streams::image_bytes;
 use crate::core::access::insecure::Insecure;
 use crate::core::activity::Activity;
 use crate::core::admin::Admin;
-use crate::core::background::{report, trigger_health};
+use crate::core::background::{encryption, report, share, trigger_health};
 use crate::core::cluster::status::{self, Status};
 use crate::core::cluster::survey::Surveys;
 use crate::core::data_nodes::DataNodes;
@@ -182,6 +182,7 @@ impl Database {
             triggers: trigger_health::all(&self.admin),
             unreachable_nodes: self.data_nodes.silent(snapshot.members.keys()),
             down_zookeeper_servers: self.zookeeper_troubles().count(),
+            backup_encryption: encryption::describe(&self.admin),
             has_backup_store_trouble: self.backup_store_trouble().is_some(),
         }
     }
@@ -214,7 +215,7 @@ impl Database {
 
     /// Why this router can't use the cluster's backup store.
     pub(crate) fn backup_store_trouble(&self) -> Option<String> {
-        self.admin.shared.store_trouble.lock().clone()
+        share::store_trouble(&self.admin)
     }
 
     /// What this router does not do, and why.

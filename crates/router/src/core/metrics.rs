@@ -10,6 +10,7 @@ use model::{Action, Scan};
 use tokio::time::Instant;
 
 use crate::core::activity::series::TableMetrics;
+use crate::core::background::encryption::BackupEncryption;
 use crate::core::background::report::TableBackups;
 use crate::core::background::trigger_health::TriggerHealth;
 use crate::core::responses::ResponseMetrics;
@@ -45,6 +46,8 @@ pub struct Metrics {
     pub down_zookeeper_servers: usize,
     /// This router can't use the cluster's backup store.
     pub has_backup_store_trouble: bool,
+    /// Whether backups are encrypted.
+    pub backup_encryption: BackupEncryption,
     /// The router is ready, and reaches a majority for at least half of the shards.
     pub is_serving: bool,
     /// Some routers have other access keys or policies than others.

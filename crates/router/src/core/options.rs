@@ -9,6 +9,7 @@ use environment::Environment;
 use crate::core::access::Access;
 use crate::core::access::sources::Sources;
 use crate::core::activity::slow::SlowLog;
+use crate::core::background::encryption::BackupKeyring;
 use crate::core::background::protection::BackupPolicy;
 use crate::core::functions::Functions;
 use crate::core::own_writes;
@@ -113,6 +114,11 @@ pub struct Options {
     pub backup_store_url: Option<String>,
     /// The backups that every table gets.
     pub backup_policy: BackupPolicy,
+    /// The keys for backups.
+    pub backup_keys: Arc<BackupKeyring>,
+    /// With such keys, only restores to an earlier time may use plain files. In milliseconds since
+    /// the Unix epoch.
+    pub accept_plain_until: Option<u64>,
     /// The buckets that exports may write and imports may read, by the names that clients use. All
     /// routers of a cluster need the same.
     pub export_buckets: BTreeMap<String, Arc<dyn backup::Store>>,
@@ -152,6 +158,8 @@ impl Options {
             backup_store: None,
             backup_store_url: None,
             backup_policy: BackupPolicy::default(),
+            backup_keys: Arc::default(),
+            accept_plain_until: None,
             export_buckets: BTreeMap::new(),
             export_bucket_urls: BTreeMap::new(),
             functions: None,

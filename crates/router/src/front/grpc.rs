@@ -1,6 +1,7 @@
 //! The gRPC services. They translate between protobuf messages and the [`Database`]: one file per
 //! call, or per group of small calls. [`call`] contains what all calls share.
 
+mod backup_keys;
 mod backup_store;
 pub(crate) mod batch_get;
 pub(crate) mod batch_put;
@@ -220,6 +221,22 @@ impl v1::cluster_server::Cluster for Services {
         let (message, accepted) = self.admin(request)?;
         let advanced = backup_store::advance_clock(&self.database, message, accepted.call()).await;
         accepted.respond(advanced)
+    }
+
+    async fn set_backup_encryption(
+        &self,
+        request: Request<v1::SetBackupEncryptionRequest>,
+    ) -> Result<Response<v1::SetBackupEncryptionResponse>, Status> {
+        let (message, accepted) = self.admin(request)?;
+        accepted.respond(backup_keys::set(&self.database, message, accepted.call()).await)
+    }
+
+    async fn list_backup_keys(
+        &self,
+        request: Request<v1::ListBackupKeysRequest>,
+    ) -> Result<Response<v1::ListBackupKeysResponse>, Status> {
+        let (message, accepted) = self.admin(request)?;
+        accepted.respond(backup_keys::list(&self.database, message, accepted.call()).await)
     }
 
     async fn free_name(

@@ -22,8 +22,11 @@
 //! | [`cataloguer`] | keeps the list of tables and triggers in the store | one router |
 //! | [`mark`], [`marked_store`] | recognise the cluster's backup store, and refuse any other | both |
 //! | [`store_check`], [`write_check`] | report a router that can't use that store | every router |
+//! | [`active_key`] | follows and changes the key that encrypts new files | every router |
+//! | [`key_usage`] | lists the keys that the archives need | the router that gets the call |
 //! | [`record`], [`close`] | change a table's archives, and close its shards | both |
 
+pub(crate) mod active_key;
 pub(crate) mod archiver;
 pub(crate) mod catalog;
 pub(crate) mod cataloguer;
@@ -33,6 +36,7 @@ pub(crate) mod continuous;
 mod copy;
 pub(crate) mod deletion;
 mod fork;
+pub(crate) mod key_usage;
 pub(crate) mod load;
 pub(crate) mod mark;
 mod marked_store;
@@ -54,7 +58,7 @@ use model::{ArchiveId, ClusterId, TableId, TableName};
 
 use self::marked_store::MarkedStore;
 use crate::core::admin::Admin;
-use crate::core::background;
+use crate::core::background::{self, encryption};
 use crate::core::directory::unavailable;
 
 /// Why an operation on backups has failed.
@@ -97,13 +101,17 @@ impl From<background::Error> for Error {
     }
 }
 
+/// It keeps the keys of this moment, so long work must take a new one when they change.
 pub(crate) fn repository(admin: &Admin) -> Result<Repository, Error> {
     let options = &admin.options;
     let store = options.backup_store.clone().ok_or(Error::NoStore)?;
     let store = Arc::new(MarkedStore::new(admin.clone(), store));
     let timing = &options.timing.backups;
     let repository = Repository::new(store, options.environment.offload, timing.store_timeout);
-    Ok(repository.with_page(timing.page_names))
+    let encryption = encryption::current(admin, own_cluster(admin).ok());
+    Ok(repository
+        .with_page(timing.page_names)
+        .with_encryption(encryption))
 }
 
 /// The cluster's id in the backup store. It differs from its own after a [`fork`].

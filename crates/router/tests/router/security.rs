@@ -159,6 +159,8 @@ pub fn sample(route: &str) -> (Right, Vec<u8>) {
         | "ListNodes"
         | "ListQuarantined"
         | "AdoptBackupStore"
+        | "SetBackupEncryption"
+        | "ListBackupKeys"
         | "AdvanceRetentionClock" => (Operator, Vec::new()),
         "ForgetNode" | "DrainNode" | "DropQuarantined" | "KeepQuarantined" => {
             (Operator, node.to_owned().encode_to_vec())

@@ -47,6 +47,8 @@ pub(crate) enum Status {
     #[default]
     Available,
     Failed,
+    /// The router lacks its key, or is too old for it.
+    Locked,
     /// A table of this cluster writes the archive.
     On,
     TableDeleted,
@@ -60,6 +62,7 @@ impl Status {
             Self::Creating => "creating",
             Self::Available => "available",
             Self::Failed => "failed",
+            Self::Locked => "locked",
             Self::On => "on",
             Self::TableDeleted => "table-deleted",
             Self::TurnedOff => "turned-off",
@@ -81,6 +84,7 @@ impl Backup {
         ) {
             (Some("CREATING"), _) => Status::Creating,
             (Some("FAILED"), _) => Status::Failed,
+            (Some("LOCKED"), _) => Status::Locked,
             (_, None) => Status::Available,
             (_, Some("DELETED")) => Status::TableDeleted,
             (_, Some("TURNED_OFF")) => Status::TurnedOff,

@@ -43,6 +43,11 @@ pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
         let ended = wait::interruptible(completed(context, &tables, &backups)).await;
         backups = ended.map_err(|failure| failure.with_advice(GOES_ON))?;
     }
+    if let Some(locked) = backups.iter().find(|it| it.status == Status::Locked) {
+        let reason = locked.failure.as_deref().unwrap_or_default();
+        let message = format!("can't tell whether the backup is complete: {reason}");
+        return Err(Failure::new(message).with_advice(GOES_ON));
+    }
     let failed = backups.iter().filter(|it| it.status == Status::Failed);
     let failed = failed.map(|it| {
         let reason = it.failure.as_deref().unwrap_or_default();

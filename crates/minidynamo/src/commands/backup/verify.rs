@@ -1,9 +1,10 @@
 //! `backup verify --backup-store URL [BACKUP | --table NAME]`
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
-use ::backup::{Error, Folder, Info, Repository, Store};
+use ::backup::{Encryption, Error, Folder, Info, PlainFiles, Repository, Store};
 use environment::Offload;
 use model::ArchiveId;
 use serde::Serialize;
@@ -11,11 +12,11 @@ use serde::Serialize;
 use super::wait;
 use crate::commands::Context;
 use crate::failure::Failure;
-use crate::moment;
 use crate::output::{self, units};
+use crate::{folder, moment};
 
 /// How long a request to the store may take, unless `--timeout` is longer.
-const TIMEOUT: Duration = Duration::from_mins(1);
+pub(super) const TIMEOUT: Duration = Duration::from_mins(1);
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -32,6 +33,18 @@ pub(super) struct Args {
         hide_env_values = true
     )]
     backup_store: String,
+    /// The file with the keys. Without it, only the checksums of encrypted files are checked
+    #[arg(
+        long,
+        value_name = "FILE",
+        env = "MINIDYNAMO_BACKUP_KEYS",
+        hide_env_values = true
+    )]
+    backup_keys: Option<PathBuf>,
+    /// With keys, accept unencrypted files only for times before this one [default: never]
+    #[arg(long, value_name = "TIME", value_parser = moment::parse_fixed)]
+    #[arg(env = "MINIDYNAMO_BACKUP_ACCEPT_PLAIN_UNTIL", hide_env = true)]
+    backup_accept_plain_until: Option<u64>,
 }
 
 /// The result for one archive. A line of the JSON output is this struct.
@@ -53,6 +66,8 @@ enum Verdict {
     Sound,
     /// Its first copy is still being written, or the archive has ended without one.
     Incomplete,
+    /// It needs another key or release, or has plain files that are not accepted.
+    Locked,
     Damaged,
 }
 
@@ -62,6 +77,7 @@ pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     let store = store.map_err(|error| Failure::usage(format!("--backup-store: {error}")))?;
     let timeout = context.admin_timeout.max(TIMEOUT);
     let repository = Repository::new(store.clone(), Offload::Threads, timeout);
+    let repository = repository.with_encryption(args.encryption()?);
     let failed = |error: Error| Failure::new(error.to_string());
     let mut verdicts = Vec::new();
     for (folder, info) in select(args, &repository, &*store).await.map_err(failed)? {
@@ -95,10 +111,10 @@ async fn select(
             continue;
         }
         let folder = repository.folder(id);
-        let info = match folder.info().await {
+        let info = match folder.unverified().info().await {
             // A deleted backup may leave empty directories.
             Ok(None) if store.list_page(&id.to_string(), "", 1).await?.is_empty() => continue,
-            Err(error) if error.is_damage() => None,
+            Err(error) if error.is_about_file() => None,
             info => info?,
         };
         let names = info
@@ -112,6 +128,20 @@ async fn select(
 }
 
 impl Args {
+    fn encryption(&self) -> Result<Encryption, Failure> {
+        let Some(path) = &self.backup_keys else {
+            return Ok(Encryption::default());
+        };
+        Ok(Encryption {
+            keys: folder::backup_keys(path)?,
+            plain: PlainFiles::Limited {
+                until_millis: self.backup_accept_plain_until,
+                except: None,
+            },
+            ..Encryption::default()
+        })
+    }
+
     /// `names` are those of the table and of the backup, if they are known.
     fn may_mean(&self, id: ArchiveId, names: Option<(&str, Option<&str>)>) -> bool {
         let is_of_table = |wanted: &str| names.is_none_or(|(table, _)| table == wanted);
@@ -130,7 +160,7 @@ impl Args {
 async fn check(folder: &Folder, info: Option<Info>) -> Result<Report, Error> {
     // Read first, because the copy may become complete during the check.
     let copies = folder.copies().await?;
-    let mut has_no_copy = copies.complete.is_empty() && copies.damage.is_empty();
+    let mut has_no_copy = copies.complete.is_empty() && copies.unreadable.is_empty();
     // In an archive that has not ended, a copy that gets no more files has lost its manifest.
     if has_no_copy && !copies.incomplete.is_empty() && matches!(folder.end().await, Ok(None)) {
         let since = moment::now().saturating_sub(::backup::IDLE_MILLIS);
@@ -141,10 +171,14 @@ async fn check(folder: &Folder, info: Option<Info>) -> Result<Report, Error> {
         bar.set_length(verified.files);
         bar.set_position(verified.checked);
     });
-    let verified = verified.await?;
+    let mut verified = verified.await?;
+    if verified.damage.is_empty() && verified.locked.is_empty() {
+        verified.note(folder.check_plain_files().await)?;
+    }
     let is_manifest = |error: &Error| matches!(error, Error::Damaged { file, .. } if file.ends_with("/manifest.json"));
     let verdict = match &verified.damage[..] {
-        [] => Verdict::Sound,
+        [] if verified.locked.is_empty() => Verdict::Sound,
+        [] => Verdict::Locked,
         [error] if has_no_copy && is_manifest(error) => Verdict::Incomplete,
         _ => Verdict::Damaged,
     };
@@ -154,7 +188,12 @@ async fn check(folder: &Folder, info: Option<Info>) -> Result<Report, Error> {
         name: info.and_then(|it| it.name),
         verdict,
         files: verified.files,
-        problems: verified.damage.iter().map(Error::to_string).collect(),
+        problems: verified
+            .damage
+            .iter()
+            .chain(&verified.locked)
+            .map(Error::to_string)
+            .collect(),
     })
 }
 
@@ -168,6 +207,7 @@ impl Report {
         let verdict = match self.verdict {
             Verdict::Sound => "sound",
             Verdict::Incomplete => "incomplete",
+            Verdict::Locked => "LOCKED",
             Verdict::Damaged => "DAMAGED",
         };
         let first = format!("{verdict}: {what} in {}", self.archive);
@@ -181,11 +221,15 @@ impl Report {
 fn conclude(verdicts: &[Verdict], is_named: bool) -> Result<(), String> {
     let count = |verdict| verdicts.iter().filter(|it| **it == verdict).count() as u64;
     let (all, incomplete) = (verdicts.len() as u64, count(Verdict::Incomplete));
+    let locked = count(Verdict::Locked);
     let of_all = units::count(all, "archive");
     match count(Verdict::Damaged) {
         _ if all == 0 => {
             Err("found no such backup: check the URL of the store, and the names".into())
         }
+        0 if locked > 0 => Err(format!(
+            "can't check {locked} of {of_all}: delete nothing, and do what the lines after LOCKED say"
+        )),
         0 if incomplete == all || (is_named && incomplete > 0) => Err(format!(
             "no complete copy in {incomplete} of {of_all}: check again when it is written"
         )),
@@ -200,7 +244,7 @@ fn conclude(verdicts: &[Verdict], is_named: bool) -> Result<(), String> {
 mod tests {
     use model::{ClusterId, TableId};
 
-    use super::Verdict::{Damaged, Incomplete, Sound};
+    use super::Verdict::{Damaged, Incomplete, Locked, Sound};
     use super::*;
 
     #[test]
@@ -224,6 +268,8 @@ mod tests {
                 backup: backup.map(str::to_owned),
                 table: table.map(str::to_owned),
                 backup_store: String::new(),
+                backup_keys: None,
+                backup_accept_plain_until: None,
             };
             assert_eq!(args.may_mean(id, names), expected, "{args:?} {names:?}");
         }
@@ -236,6 +282,7 @@ mod tests {
             (&[Sound, Incomplete], true, false),
             (&[Incomplete], false, false),
             (&[Sound, Damaged], false, false),
+            (&[Sound, Locked], false, false),
             (&[], false, false),
         ] {
             assert_eq!(

@@ -178,7 +178,9 @@ pub(super) fn of_name<'a>(
             .iter()
             .rev()
             .filter(|it| it.table == table && !it.continuous && it.name.as_deref() == Some(name));
-        if let Some(source) = named.clone().find(|it| unusable(it).is_none()) {
+        // An older backup is no substitute for one that only needs its key.
+        let mut unlocked = named.clone().take_while(|it| it.status != Status::Locked);
+        if let Some(source) = unlocked.find(|it| unusable(it).is_none()) {
             choice.sources.push(source);
         } else {
             let why = named.next().and_then(unusable);
@@ -222,7 +224,7 @@ fn latest(history: &Backup) -> Option<u64> {
 pub(super) fn unusable(backup: &Backup) -> Option<String> {
     match backup.status {
         Status::Creating => Some("its copy is not complete yet".to_owned()),
-        Status::Failed => Some(backup.failure.clone().unwrap_or_default()),
+        Status::Failed | Status::Locked => Some(backup.failure.clone().unwrap_or_default()),
         _ => None,
     }
 }

@@ -138,6 +138,15 @@ fn newest_time(backup: &Backup) -> Option<u64> {
 }
 
 fn newest_state(table: &Table) -> Action<'_> {
+    // With the key, a second run can restore the table, unless an older state has taken its name.
+    let newest = [newest_history(table), table.backups.last()];
+    let locked = newest
+        .into_iter()
+        .flatten()
+        .find(|it| it.status == Status::Locked);
+    if let Some(why) = locked.and_then(unusable) {
+        return Action::Missing(format!("its newest state may be locked: {why}"));
+    }
     let sources = table
         .backups
         .iter()

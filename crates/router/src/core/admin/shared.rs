@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use backup::catalogue::Catalogue;
+use backup::{KeyFile, Keyed};
 use bytes::Bytes;
 use locks::Mutex;
 use model::{ClusterId, RoundId, TableId, TableName};
 use tokio::sync::{Notify, Semaphore};
 
+use crate::core::background::encryption::KnownKey;
 use crate::core::background::share::Share;
 
 /// The permits bound the memory: each one stands for a few files.
@@ -24,10 +26,11 @@ pub(crate) struct Shared {
     pub(crate) import_lists: Listings,
     /// The names of the tables in the backup store that this cluster does not have.
     pub(crate) stored_names: Mutex<BTreeMap<TableId, TableName>>,
-    /// The catalogues that were read last, each with the tag of its file.
-    pub(crate) catalogues: Mutex<BTreeMap<ClusterId, (Bytes, Arc<Catalogue>)>>,
+    /// The catalogues that were read last.
+    pub(crate) catalogues: Mutex<BTreeMap<ClusterId, CachedCatalogue>>,
     pub(crate) round_ids: RoundIds,
     pub(crate) mark: KnownMark,
+    pub(crate) key: KnownKey,
     pub(crate) retention_clock: backup::ClockMemory,
     /// Notified when an operator has advanced that clock through this router.
     pub(crate) retention_advanced: Notify,
@@ -51,6 +54,7 @@ impl Default for Shared {
             catalogues: Mutex::default(),
             round_ids: RoundIds::new(),
             mark: KnownMark::default(),
+            key: KnownKey::default(),
             retention_clock: backup::ClockMemory::default(),
             retention_advanced: Notify::new(),
             clean_up_due: Notify::new(),
@@ -58,6 +62,15 @@ impl Default for Shared {
             store_trouble: Mutex::default(),
         }
     }
+}
+
+#[derive(Clone)]
+pub(crate) struct CachedCatalogue {
+    /// The tag of its file.
+    pub(crate) tag: Bytes,
+    /// The keys with which it was read.
+    pub(crate) keys: KeyFile,
+    pub(crate) found: Keyed<Arc<Catalogue>>,
 }
 
 /// Bounds how many lists of files are in memory at a time.

@@ -27,6 +27,7 @@ pub(crate) enum Topic {
     Rounds(u64),
     Copy(u64),
     Load,
+    LockedCopy,
     Collection,
     Gap,
 }

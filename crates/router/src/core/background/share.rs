@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ::triggers::{Destination, Settings};
-use coordination::records::RouterOffer;
+use coordination::records::{RouterOffer, RouterRecord};
 use coordination::tree::Node;
 use coordination::{Coordination, Watch, registry};
 use locks::{Mutex, watch};
@@ -17,6 +17,8 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use super::backoff::Backoff;
+use super::encryption;
+use super::key_record::Holder;
 use super::protection::BackupPolicy;
 use super::roster::{Demand, Roster};
 use super::store_writes::StoreWrites;
@@ -24,7 +26,8 @@ use crate::core::admin::Admin;
 
 /// The ability of a router that has any backup store.
 const STORE: &str = "backup store";
-/// The ability of a router that has found the cluster's files in it, and whose writes don't fail.
+/// The ability of a router that has found the cluster's files in it, has the active backup key, and
+/// whose writes don't fail.
 const CHECKED_STORE: &str = "checked backup store";
 /// The ability of a router that has a [`BackupPolicy`]. Its value is that policy.
 const POLICY: &str = "scheduled backups";
@@ -275,7 +278,8 @@ pub(crate) fn offer(admin: &Admin) -> RouterOffer {
         abilities.insert(POLICY.to_owned(), policy.unwrap_or_default());
     }
     let can_write = share.store_writes.lock().fault().is_none();
-    let works = can_write && share.is_store_checked.load(Ordering::Relaxed);
+    let has_key = encryption::missing_key(admin).is_none();
+    let works = has_key && can_write && share.is_store_checked.load(Ordering::Relaxed);
     if works {
         abilities.insert(CHECKED_STORE.to_owned(), String::new());
     }
@@ -288,11 +292,39 @@ pub(crate) fn offer(admin: &Admin) -> RouterOffer {
         round * PATIENT_ROUNDS
     };
     let now = Instant::now();
-    let keeps = share.hold.lock().keeps(works, works_for_any, now, limit);
+    let keeps = share.hold.lock().keeps(works, works_for_any, now, limit) && has_key;
     let all = share.begun.lock();
     let kept = all.keys().filter(|(_, needs_store)| keeps || !needs_store);
     let begun = kept.map(|(key, _)| *key).take(MAX_BEGUN).collect_tree();
-    RouterOffer { abilities, begun }
+    let backup_keys = options.backup_keys.get().ids();
+    RouterOffer {
+        abilities,
+        begun,
+        backup_keys: backup_keys.into_iter().map(String::from).collect(),
+    }
+}
+
+/// The routers that must have a backup key before it becomes active.
+pub(crate) fn key_holders(roster: &Roster) -> Vec<Holder> {
+    let routers = roster.routers.values();
+    let with_store = routers.filter(|it| it.offer.abilities.contains_key(STORE));
+    let holder = |router: &RouterRecord| Holder {
+        address: router.address.clone(),
+        keys: router
+            .offer
+            .backup_keys
+            .iter()
+            .filter_map(|it| it.parse().ok())
+            .collect(),
+    };
+    with_store.map(holder).collect()
+}
+
+/// Why this router can't use the cluster's backup store.
+pub(crate) fn store_trouble(admin: &Admin) -> Option<String> {
+    let of_store = admin.shared.store_trouble.lock().clone();
+    let of_key = encryption::missing_key(admin).map(|it| format!("it {}", encryption::lacks(it)));
+    of_store.or(of_key)
 }
 
 /// Whether this router owns the work.
@@ -324,7 +356,7 @@ pub(crate) async fn refresh(admin: &Admin, store: &dyn Coordination) {
     share.set_roster(roster);
 }
 
-async fn read(store: &dyn Coordination) -> Result<Roster, registry::Error> {
+pub(crate) async fn read(store: &dyn Coordination) -> Result<Roster, registry::Error> {
     let routers = registry::read_routers(store).await?.entries.into_iter();
     let routers = routers
         .map(|(id, record)| (id, record.value))

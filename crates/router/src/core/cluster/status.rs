@@ -25,8 +25,9 @@ use super::upgrade;
 use super::zones::{self, Home};
 use crate::core::access::last_used;
 use crate::core::admin::Admin;
+use crate::core::background::encryption::{self, BackupEncryption};
 use crate::core::background::report::{self, TableBackups};
-use crate::core::background::share::read_controller;
+use crate::core::background::share::{self, read_controller};
 use crate::core::background::trigger_health::{self, TriggerHealth};
 use crate::core::data_nodes::describe::Answers;
 use crate::core::directory::{Snapshot, nodes_of, read, unavailable};
@@ -57,6 +58,8 @@ pub(crate) struct Status {
     /// The ages of all routers' pending transactions.
     pub(crate) in_doubt_millis: Vec<u64>,
     pub(crate) backups: Vec<TableBackups>,
+    /// `None` while the cluster has neither backups nor keys.
+    pub(crate) backup_encryption: Option<BackupEncryption>,
     pub(crate) triggers: Vec<TriggerHealth>,
     /// Each with the time of its last use.
     pub(crate) access_keys: Vec<(String, Option<u64>)>,
@@ -114,8 +117,7 @@ pub(crate) async fn status(
     {
         own.security = security;
         own.trouble = watchdog::troubles().join("; ");
-        own.backup_store_trouble
-            .clone_from(&admin.shared.store_trouble.lock());
+        own.backup_store_trouble = share::store_trouble(admin);
     }
     let zookeeper = admin.options.coordination.servers();
     let down = zookeeper.iter().filter_map(zookeeper_trouble);
@@ -126,6 +128,12 @@ pub(crate) async fn status(
     notices.extend(maintenance.iter().map(|it| maintenance::describe(it) + "."));
     notices.extend(links::notices(&placed));
     notices.extend(backup_stores(&cluster));
+    let backup_encryption = backup_encryption(admin);
+    notices.extend(
+        backup_encryption
+            .as_ref()
+            .and_then(BackupEncryption::notice),
+    );
     notices.extend(settings::notices(&cluster.routers));
     notices.extend(security::notices(
         &cluster.routers,
@@ -169,6 +177,7 @@ pub(crate) async fn status(
         transactions: counters.show(),
         in_doubt_millis: cluster.in_doubt.into_iter().map(age).collect(),
         backups: report::tables(admin),
+        backup_encryption,
         triggers: trigger_health::all(admin),
         access_keys,
         upgrade,
@@ -181,6 +190,11 @@ pub(crate) async fn status(
 pub(crate) fn zookeeper_trouble(server: &Server) -> Option<String> {
     let (address, trouble) = (&server.address, server.trouble.as_ref()?);
     Some(format!("ZooKeeper server {address} is down: {trouble}"))
+}
+
+fn backup_encryption(admin: &Admin) -> Option<BackupEncryption> {
+    let has_backups = admin.shared.mark.path.lock().is_some();
+    Some(encryption::describe(admin)).filter(|it| has_backups || it.state != "none")
 }
 
 /// Names the routers that can't use the cluster's backup store, with each reason once.

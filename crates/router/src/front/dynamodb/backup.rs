@@ -302,6 +302,7 @@ fn described(
             Status::Available
         }
         State::Failed(reason) => Status::Failed(reason),
+        State::Locked(error) => Status::Locked(error.to_string()),
         State::Continuous(history) => {
             (size, info.table) = ((history.items, history.bytes), history.table);
             let end = history.end.map(|end| match end.cause {
@@ -341,9 +342,9 @@ impl From<backups::Error> for Failure {
             E::InvalidTime(_) => Exception::InvalidRestoreTime,
             E::Archive(backup::Error::Store(_)) | E::Delayed(_) => Exception::InternalServer,
             // SDKs must not repeat these.
-            E::Archive(backup::Error::Damaged { .. }) | E::Broken(_) | E::NoStore => {
-                Exception::Validation
-            }
+            E::Archive(backup::Error::Damaged { .. } | backup::Error::Locked { .. })
+            | E::Broken(_)
+            | E::NoStore => Exception::Validation,
         };
         Error::new(exception, error.to_string()).into()
     }

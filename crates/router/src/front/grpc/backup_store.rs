@@ -35,7 +35,7 @@ pub(crate) async fn advance_clock(
     })
 }
 
-async fn in_time<T>(
+pub(super) async fn in_time<T>(
     call: Call<'_>,
     work: impl Future<Output = Result<T, backups::Error>>,
 ) -> Result<T, Error> {

@@ -7,6 +7,7 @@ use api::v1::{
 };
 use model::{CollectTree as _, TableState};
 
+use super::backup_keys;
 use super::nodes::node_status;
 use crate::core::background::trigger_health::TriggerHealth;
 use crate::core::cluster::list_nodes::NodeReport;
@@ -46,6 +47,7 @@ pub(crate) async fn status(
         controller: status.controller == Some(id),
         backup_store_trouble: router.backup_store_trouble.unwrap_or_default(),
         trouble: router.trouble,
+        backup_keys: router.offer.backup_keys,
         zookeeper_distance_millis: router.distances.zookeeper_millis,
     });
     let zookeeper = status.zookeeper.into_iter().map(|it| ZookeeperServer {
@@ -117,7 +119,7 @@ pub(crate) async fn status(
     })
 }
 
-/// The fields about zones, homes, maintenance, revocations and ZooKeeper's servers.
+/// The fields about zones, homes, maintenance, keys and ZooKeeper's servers.
 fn places(database: &Database, status: &Status) -> StatusResponse {
     let zones = zones::zones(&status.nodes).into_iter();
     let zones = zones.map(|(name, it)| ZoneStatus {
@@ -139,6 +141,10 @@ fn places(database: &Database, status: &Status) -> StatusResponse {
     StatusResponse {
         zones: zones.collect(),
         homes: homes.collect(),
+        backup_encryption: status
+            .backup_encryption
+            .clone()
+            .map(backup_keys::encryption),
         held_names: status.held_names.iter().map(ToString::to_string).collect(),
         revoked_keys: keyring.map_or(0, |it| it.revoked().len() as u32),
         maintenance: status.maintenance.clone().map(|it| Maintenance {

@@ -35,6 +35,8 @@ struct Archiver<'a> {
     folder: Folder,
     writer: Writer<'a>,
     reporter: &'a Reporter<'a>,
+    /// Names a copy that this router can't read.
+    locked_copy: Reporter<'a>,
     /// Whether the archive has a complete copy.
     is_restorable: bool,
     /// How many of its last paced rounds had no changes.
@@ -85,6 +87,7 @@ async fn attempt(
         writer: Writer::new(admin, folder.clone()),
         folder: folder.clone(),
         reporter,
+        locked_copy: admin.reports.on_backups(table, Topic::LockedCopy),
         is_restorable: false,
         empty_rounds: 0,
         counted: (0..0, 0),
@@ -129,18 +132,14 @@ async fn attempt(
 
 /// A history that breaks before it offers a time continues the gap of the one before it.
 async fn gap_start(folder: &Folder) -> Result<u64, Error> {
-    let info = match folder.info().await {
-        Err(error) if error.is_damage() => None,
-        info => info?,
-    };
-    let gap = info.and_then(|it| it.gap);
+    let gap = folder.described().await?.and_then(|it| it.gap);
     Ok(gap.map_or(folder.id.number, |it| it.after_millis))
 }
 
 impl<'a> Archiver<'a> {
     async fn continuous(&mut self) -> Result<Infallible, Error> {
         let timing = &self.admin.options.timing.backups;
-        let info = self.folder.info().await.map_err(as_broken)?;
+        let info = self.folder.unverified().info().await.map_err(as_broken)?;
         let gap = info.and_then(|info| info.gap);
         let notice = self
             .admin
@@ -170,6 +169,10 @@ impl<'a> Archiver<'a> {
         let timing = &self.admin.options.timing.backups;
         let copies = self.folder.copies_for(Timestamp::ZERO).await?;
         self.is_restorable = !copies.complete.is_empty();
+        let locked = copies
+            .locked()
+            .map(|it| format!("some of its times can't be restored: {it}"));
+        self.locked_copy.trouble(locked);
         let Some((id, newest)) = copies
             .complete
             .last()
@@ -177,6 +180,10 @@ impl<'a> Archiver<'a> {
         else {
             return Ok(true);
         };
+        // Only a new copy frees later restores from the plain files, or from the former key.
+        if newest.key_generation != self.folder.encryption().generation {
+            return Ok(true);
+        }
         let age = Duration::from_millis(
             self.admin
                 .now_millis()
@@ -226,7 +233,7 @@ impl<'a> Archiver<'a> {
         let last = self
             .resolve(Timestamp::end_of_millis(highest.millis()))
             .await?;
-        let (id, manifest) = manifest(copied, highest, before);
+        let (id, manifest) = manifest(&self.folder, copied, highest, before);
         self.complete(id, &manifest).await?;
         self.is_restorable = true;
         self.admin
@@ -250,6 +257,12 @@ impl<'a> Archiver<'a> {
         if !self.folder.copies().await?.complete.is_empty() {
             return Ok(());
         }
+        // Otherwise each attempt would make a whole copy before it meets the locked file.
+        if self.folder.encryption().generation.is_some() {
+            for (name, _) in self.folder.change_files(0).await? {
+                self.folder.check_key(&name)?;
+            }
+        }
         let _begun = self.begin();
         let before = self
             .resolve(if mutant!(CopyBeforeResolved) {
@@ -261,7 +274,8 @@ impl<'a> Archiver<'a> {
         let copied = self.copy().await?;
         let last = self.resolve(Timestamp::ZERO).await?;
         let mut had = last.start.clone();
-        let (id, mut manifest) = manifest(copied, last.highest, before);
+        let (id, mut manifest) = manifest(&self.folder, copied, last.highest, before);
+        manifest.backup_time = self.folder.encryption().active().map(|_| time);
         let check = async {
             for (name, _) in self.folder.change_files(0).await? {
                 let header = self.folder.read_header(&name).await.map_err(as_broken)?;
@@ -474,7 +488,12 @@ async fn sleep_by_both_clocks(time: Duration, step: Duration, now_millis: impl F
     drop(tokio::time::timeout(time, by_wall_clock).await);
 }
 
-fn manifest(copied: Copied, highest: Timestamp, before: Complete) -> (u64, Manifest) {
+fn manifest(
+    folder: &Folder,
+    copied: Copied,
+    highest: Timestamp,
+    before: Complete,
+) -> (u64, Manifest) {
     let Copied {
         id,
         files,
@@ -489,6 +508,8 @@ fn manifest(copied: Copied, highest: Timestamp, before: Complete) -> (u64, Manif
         bytes,
         files,
         changes: Vec::new(),
+        backup_time: None,
+        key_generation: folder.encryption().generation,
     };
     (id, manifest)
 }

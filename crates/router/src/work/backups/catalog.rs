@@ -32,7 +32,20 @@ pub(crate) enum State {
     },
     /// It can't be restored, for this reason.
     Failed(String),
+    /// It may be sound, but this router can't read it.
+    Locked(backup::Error),
     Continuous(Box<History>),
+}
+
+impl State {
+    /// Of an archive that needs a damaged or locked file.
+    fn hindered_by(error: backup::Error) -> Self {
+        if error.is_locked() {
+            Self::Locked(error)
+        } else {
+            Self::Failed(error.to_string())
+        }
+    }
 }
 
 /// What a continuous archive offers.
@@ -48,7 +61,7 @@ pub(crate) struct History {
     pub(crate) items: u64,
     pub(crate) bytes: u64,
     /// Why its newest changes can't be read.
-    pub(crate) damage: Option<backup::Error>,
+    pub(crate) unreadable: Option<backup::Error>,
     /// `None`: its cluster may still write it, or was lost.
     pub(crate) end: Option<End>,
 }
@@ -97,7 +110,7 @@ async fn find_left_behind(
     arn: &BackupArn,
     cluster: ClusterId,
 ) -> Result<Option<Backup>, Error> {
-    let catalogue = cataloguer::readable(admin, cluster).await?;
+    let catalogue = cataloguer::readable(admin, &repository(admin)?, cluster).await?;
     let (Some(catalogue), Some(wanted)) = (catalogue, arn.key) else {
         return Ok(None);
     };
@@ -129,7 +142,7 @@ pub(super) async fn read(
 ) -> Result<Option<Backup>, Error> {
     let info = match folder.info().await {
         // A deletion removes the manifests first.
-        Ok(None) if folder.copies().await?.complete.is_empty() => return Ok(None),
+        Ok(None) if !has_manifest(folder).await? => return Ok(None),
         Ok(None) => folder.required_info().await,
         Ok(Some(info)) => Ok(info),
         Err(error) => Err(error),
@@ -140,12 +153,17 @@ pub(super) async fn read(
         Err(damage) if damage.is_damage() => {
             return nameless(admin, folder, damage, is_wanted).await.map(Some);
         }
+        Err(error) if error.is_locked() => return locked(admin, folder, error, is_wanted).await,
         Err(error) => return Err(error.into()),
     };
     let state = match info.time {
-        Some(_) => Some(state(admin, folder, &info).await?),
-        None if is_written(admin, folder.id)? => None,
-        None => history(admin, folder).await?,
+        Some(_) => state(admin, folder, &info).await.map(Some),
+        None if is_written(admin, folder.id)? => Ok(None),
+        None => history(admin, folder).await,
+    };
+    let state = match state {
+        Err(Error::Archive(error)) if error.is_locked() => Some(State::Locked(error)),
+        state => state?,
     };
     Ok(state.map(|state| Backup {
         id: folder.id,
@@ -154,7 +172,30 @@ pub(super) async fn read(
     }))
 }
 
-/// An archive whose `archive.json` is damaged must still be listed, or a restore of its cluster
+async fn has_manifest(folder: &Folder) -> Result<bool, Error> {
+    let copies = folder.copies().await?;
+    Ok(!copies.complete.is_empty() || copies.locked().is_some())
+}
+
+/// An archive whose `archive.json` is locked. Without its key, that file still shows the names.
+async fn locked(
+    admin: &Admin,
+    folder: &Folder,
+    error: backup::Error,
+    is_wanted: Filter<'_>,
+) -> Result<Option<Backup>, Error> {
+    let id = folder.id;
+    if record::is_continuous(id.number) && is_written(admin, id)? {
+        return Ok(None);
+    }
+    let Some(info) = folder.described().await? else {
+        return nameless(admin, folder, error, is_wanted).await.map(Some);
+    };
+    let state = State::Locked(error);
+    Ok(is_wanted(id, &info).then_some(Backup { id, info, state }))
+}
+
+/// An archive whose `archive.json` can't be read must still be listed, or a restore of its cluster
 /// would leave its table out unnoticed. Unless a change file has the table, its id is its name.
 async fn nameless(
     admin: &Admin,
@@ -191,7 +232,7 @@ async fn nameless(
     Ok(Backup {
         id,
         info,
-        state: State::Failed(damage.to_string()),
+        state: State::hindered_by(damage),
     })
 }
 
@@ -221,7 +262,7 @@ async fn state(admin: &Admin, folder: &Folder, info: &Info) -> Result<State, Err
         is_running = is_written(admin, folder.id)?;
         copies = folder.copies().await?;
     } else if copies.complete.is_empty()
-        && copies.damage.is_empty()
+        && copies.unreadable.is_empty()
         && folder.end().await?.is_none()
     {
         // Another cluster may be writing it.
@@ -233,6 +274,9 @@ async fn state(admin: &Admin, folder: &Folder, info: &Info) -> Result<State, Err
             items: manifest.items,
             bytes: manifest.bytes,
         });
+    }
+    if let Some(locked) = copies.locked() {
+        return Ok(State::Locked(locked.clone()));
     }
     if is_running {
         let mut copied_items = 0;
@@ -257,14 +301,16 @@ async fn history(admin: &Admin, folder: &Folder) -> Result<Option<State>, Error>
     let timeline = super::timeline(admin, folder, None).await?;
     let (Some(newest), Some((_, copy))) = (&timeline.newest, timeline.copies.complete.last())
     else {
-        let damage = timeline.damage.as_ref().or(timeline.copies.damage.first());
+        let damage = timeline
+            .unreadable
+            .as_ref()
+            .or(timeline.copies.unreadable.first());
         // The table of a lost cluster must be named, although it has no copy.
         let is_begun = timeline.newest.is_some() && folder.id.cluster != own_cluster(admin)?;
         let lack = (is_begun && folder.end().await?.is_none())
             .then(|| folder.lacks_copy(&timeline.copies));
-        return Ok(damage
-            .or(lack.as_ref())
-            .map(|error| State::Failed(error.to_string())));
+        let cause = timeline.copies.locked().or(damage).or(lack.as_ref());
+        return Ok(cause.cloned().map(State::hindered_by));
     };
     let days = newest
         .table
@@ -284,10 +330,19 @@ async fn history(admin: &Admin, folder: &Folder) -> Result<Option<State>, Error>
         .window(start)
         .filter(|it| !is_own || *it.end() >= start)
     else {
-        return Ok(None);
+        // Locked files may reach further.
+        return Ok(timeline
+            .unreadable
+            .filter(backup::Error::is_locked)
+            .map(State::Locked));
     };
-    let end = match folder.end().await {
+    let mut unreadable = timeline.unreadable.clone();
+    let end = match folder.unverified().end().await {
         Err(error) if error.is_damage() => None,
+        Err(error) if error.is_locked() => {
+            unreadable.get_or_insert(error);
+            None
+        }
         end => end?,
     };
     // If the history went on, it was a copy of its cluster that turned it off.
@@ -299,7 +354,7 @@ async fn history(admin: &Admin, folder: &Folder) -> Result<Option<State>, Error>
         table: newest.table.clone(),
         items: copy.items,
         bytes: copy.bytes,
-        damage: timeline.damage.clone(),
+        unreadable,
         end,
     }))))
 }

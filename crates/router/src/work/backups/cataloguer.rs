@@ -12,8 +12,8 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
 use ::dynamodb::table::inherit::is_restored;
-use backup::Definition;
-use backup::catalogue::{Catalogue, Contents, View};
+use backup::catalogue::{self, Catalogue, Contents, View};
+use backup::{Definition, Keyed, Repository};
 use coordination::records::{decode_body, encode_body};
 use coordination::tree::Node;
 use coordination::{Coordination, CreateMode, MultiOp};
@@ -21,8 +21,9 @@ use model::{ClusterId, CollectTree as _, Level, TableId, TableState};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use super::{Error, fork, own_cluster, period_millis, repository};
+use super::{Error, active_key, fork, own_cluster, period_millis, repository};
 use crate::core::admin::Admin;
+use crate::core::admin::shared::CachedCatalogue;
 use crate::core::background::shards::soon;
 use crate::core::background::share;
 use crate::core::directory::{read, unavailable};
@@ -32,34 +33,60 @@ use crate::work::triggers::Triggers;
 /// ZooKeeper keeps this many ids. A write that has failed may still arrive, and must be recognised.
 const KEPT_IDS: usize = 64;
 
-/// A cluster's catalogue. A large one is read only if it has changed.
-pub(super) async fn stored(
+/// A cluster's catalogue, also if its key is missing. A large one is read only if it has changed.
+pub(super) async fn unverified(
     admin: &Admin,
+    repository: &Repository,
     cluster: ClusterId,
-) -> Result<Option<Arc<Catalogue>>, Error> {
-    let repository = repository(admin)?;
+) -> Result<Option<Keyed<Arc<Catalogue>>>, backup::Error> {
     let Some(tag) = repository.catalogue_tag(cluster).await? else {
         return Ok(None);
     };
+    let keys = repository.encryption().keys.clone();
     let cache = &admin.shared.catalogues;
     let cached = cache.lock().get(&cluster).cloned();
-    if let Some((_, catalogue)) = cached.filter(|(known, _)| *known == tag) {
-        return Ok(Some(catalogue));
+    if let Some(cached) = cached.filter(|it| it.tag == tag && it.keys == keys) {
+        return Ok(Some(cached.found));
     }
-    let found = repository.catalogue(cluster).await?.map(Arc::new);
-    if let Some(catalogue) = &found {
-        cache.lock().insert(cluster, (tag, Arc::clone(catalogue)));
-    }
-    Ok(found)
+    let Some(Keyed { content, key }) = repository.unverified_catalogue(cluster).await? else {
+        return Ok(None);
+    };
+    let found = Keyed {
+        content: Arc::new(content),
+        key,
+    };
+    cache.lock().insert(
+        cluster,
+        CachedCatalogue {
+            tag,
+            keys,
+            found: found.clone(),
+        },
+    );
+    Ok(Some(found))
 }
 
-/// The same, but `None` for a damaged one too.
+/// The same, but it fails if the catalogue is locked for this repository.
+pub(super) async fn stored(
+    admin: &Admin,
+    repository: &Repository,
+    cluster: ClusterId,
+) -> Result<Option<Arc<Catalogue>>, backup::Error> {
+    let Some(found) = unverified(admin, repository, cluster).await? else {
+        return Ok(None);
+    };
+    repository.admit_catalogue(cluster, &found)?;
+    Ok(Some(found.content))
+}
+
+/// Like [`stored`], but `None` for a damaged one too.
 pub(super) async fn readable(
     admin: &Admin,
+    repository: &Repository,
     cluster: ClusterId,
-) -> Result<Option<Arc<Catalogue>>, Error> {
-    match stored(admin, cluster).await {
-        Err(Error::Archive(error)) if error.is_damage() => Ok(None),
+) -> Result<Option<Arc<Catalogue>>, backup::Error> {
+    match stored(admin, repository, cluster).await {
+        Err(error) if error.is_damage() => Ok(None),
         found => found,
     }
 }
@@ -67,8 +94,11 @@ pub(super) async fn readable(
 /// Whether the store has a catalogue that ZooKeeper does not know. Then ZooKeeper has lost data, or
 /// this cluster is a copy of the one that wrote it.
 pub(super) async fn is_unknown(admin: &Admin) -> Result<bool, Error> {
-    let Some(stored) = readable(admin, own_cluster(admin)?).await? else {
-        return Ok(false);
+    let stored = match unverified(admin, &repository(admin)?, own_cluster(admin)?).await {
+        Ok(Some(found)) => found.content,
+        Ok(None) => return Ok(false),
+        Err(error) if error.is_about_file() => return Ok(error.is_locked()),
+        Err(error) => return Err(error.into()),
     };
     let session = admin.sessions.connected()?;
     let own = OwnIds::read(&*session.store).await?;
@@ -145,6 +175,12 @@ impl Writer<'_> {
     fn versions(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
         self.triggers.versions().hash(&mut hasher);
+        self.admin
+            .shared
+            .key
+            .record()
+            .map(|it| it.generation)
+            .hash(&mut hasher);
         let snapshot = Arc::clone(&self.admin.directory.snapshot());
         for table in snapshot.tables().map(|it| &it.value) {
             (
@@ -166,9 +202,20 @@ impl Writer<'_> {
         // Until then, each deleted table would seem to be one that may return.
         admin.directory.await_census(soon()).await?;
         // The store is read first, so that ZooKeeper knows all that this cluster has put there.
-        let stored = readable(admin, cluster).await?;
-        let folders = repository(admin)?.tables_of(cluster).await?;
+        let repository = repository(admin)?;
+        let found = match unverified(admin, &repository, cluster).await {
+            Err(error) if error.is_damage() => None,
+            found => found?,
+        };
+        let folders = repository.tables_of(cluster).await?;
         let own = OwnIds::read(self.zookeeper).await?;
+        if let Some(found) = &found {
+            check_origin(&repository, cluster, found, &own)?;
+        }
+        let has_active_key = found
+            .as_ref()
+            .is_some_and(|it| it.key == repository.encryption().active());
+        let stored = found.map(|it| it.content);
 
         self.last.take_if(|it| !own.has(it));
         let mut base = self.last.clone();
@@ -192,6 +239,7 @@ impl Writer<'_> {
         view.has_lost_data = base.as_ref().is_some_and(|it| !own.has(it));
         let contents = known.updated(&view);
         let is_current = !view.has_lost_data
+            && has_active_key
             && stored
                 .as_ref()
                 .is_some_and(|it| own.has(it) && it.contents == contents);
@@ -199,8 +247,8 @@ impl Writer<'_> {
             let now = admin.now_millis();
             let mut former_ids = fork::ids(admin);
             former_ids.retain(|it| *it != cluster);
-            let catalogue = Catalogue {
-                id: format!("{:016x}", rand::random::<u64>()),
+            let mut catalogue = Catalogue {
+                id: String::new(),
                 number: base
                     .as_ref()
                     .map_or(now, |it| now.max(it.number.saturating_add(1))),
@@ -210,8 +258,10 @@ impl Writer<'_> {
                 nodes: admin.directory.snapshot().members.len(),
                 contents,
             };
+            catalogue.identify(rand::random());
+            active_key::confirm(admin, repository.encryption()).await?;
             own.add(self.zookeeper, &catalogue, base.as_deref()).await?;
-            repository(admin)?
+            repository
                 .write_catalogue(cluster, catalogue.clone())
                 .await?;
             base = Some(Arc::new(catalogue));
@@ -288,6 +338,34 @@ impl Writer<'_> {
             .filter(|_| age < period_millis(self.admin, 1));
         left.copied().map(fork::reason)
     }
+}
+
+/// Fails unless the next catalogue may continue this one. It would sign a forger's triggers, so a
+/// signature or ZooKeeper must vouch for the content.
+fn check_origin(
+    repository: &Repository,
+    cluster: ClusterId,
+    found: &Keyed<Arc<Catalogue>>,
+    own: &OwnIds,
+) -> Result<(), Error> {
+    let encryption = repository.encryption();
+    if let Some(key) = found.key.filter(|_| encryption.generation.is_none()) {
+        return Err(Error::Delayed(format!(
+            "it is signed with key {key}, but no key is active: give all routers the same file with --backup-keys"
+        )));
+    }
+    if found.key == encryption.active() || (own.has(&found.content) && found.content.matches_id()) {
+        return Ok(());
+    }
+    repository.admit_catalogue(cluster, found)?;
+    if found.key.is_none() && !mutant!(ForgedCatalogueSigned) {
+        return Err(Error::Delayed(format!(
+            "{} is not signed, and ZooKeeper does not know it: remove that file. If you trust it, turn \
+             encryption off until this notice ends",
+            catalogue::path(cluster)
+        )));
+    }
+    Ok(())
 }
 
 /// The record `/catalogue`.

@@ -103,12 +103,13 @@ async fn visit_all(admin: &Admin, collection: Option<&mut Failures>) -> Result<F
 }
 
 /// Whether a table that the directory lacks may not have been deleted. The catalogue also knows the
-/// lost tables whose names an operator has freed, so this fails if it is damaged.
+/// lost tables whose names an operator has freed, so this fails if it is damaged or locked.
 async fn may_be_lost(admin: &Admin, table: TableId) -> Result<bool, Error> {
     if admin.directory.may_return(table) {
         return Ok(true);
     }
-    let catalogue = cataloguer::stored(admin, own_cluster(admin)?).await?;
+    let catalogue =
+        cataloguer::stored(admin, &super::repository(admin)?, own_cluster(admin)?).await?;
     Ok(catalogue.is_some_and(|it| it.contents.tables.contains_key(&table)))
 }
 

@@ -15,7 +15,7 @@ use watchdog::tasks::spawn_owned;
 
 use super::record::{Kind, Named};
 use super::round::Writer;
-use super::{Error, own_folder, period_start, record};
+use super::{Error, active_key, own_folder, period_start, record};
 use crate::core::access::clearance::Judged;
 use crate::core::admin::Admin;
 use crate::core::background::backoff::Backoff;
@@ -194,9 +194,17 @@ pub(super) async fn note_end_of(admin: &Admin, table: TableId, archive: u64, cau
             millis: admin.now_millis(),
             cause,
         };
+        let router = admin.clone();
         let write = async move {
             let mut backoff = Backoff::new();
-            while folder.write_end(end.clone()).await.is_err() {
+            // Each attempt takes the key that is active then.
+            while let Ok(repository) = super::repository(&router)
+                && repository
+                    .folder(folder.id)
+                    .write_end(end.clone())
+                    .await
+                    .is_err()
+            {
                 backoff.pause().await;
             }
         };
@@ -261,6 +269,7 @@ pub(super) async fn create_folder(
     id: u64,
     gap: Option<Gap>,
 ) -> Result<(), Error> {
+    active_key::prepare_archive(admin).await?;
     let info = Info {
         table: Definition::of(table),
         items,
@@ -284,13 +293,20 @@ pub(super) async fn flush(
     archive: u64,
     deadline: Instant,
 ) -> Result<u64, Error> {
-    let folder = own_folder(admin, table.id, archive)?;
+    let mut folder = own_folder(admin, table.id, archive)?;
     let mut writer = Writer::new(admin, folder.clone());
     let mut waits_for = "the backup store or the shards do not answer in time".to_owned();
     let flushed = async {
         let (mut goal, mut backoff) = (None, Backoff::new());
         let mut resolved = loop {
-            let round = writer.round(goal.unwrap_or_default()).await?;
+            let round = writer.round(goal.unwrap_or_default()).await;
+            let repository = super::repository(admin)?;
+            if repository.encryption() != folder.encryption() {
+                folder = repository.folder(folder.id).into_own();
+                writer = Writer::new(admin, folder.clone());
+                continue;
+            }
+            let round = round?;
             waits_for = round
                 .trouble
                 .unwrap_or_else(|| "a transaction is undecided".to_owned());

@@ -30,7 +30,10 @@ pub(super) async fn copy(admin: &Admin, folder: &Folder, reporter: &Reporter<'_>
         if piece.items.is_empty() {
             return None;
         }
-        let write = || folder.write_items(id, piece.number, piece.items.clone());
+        let file = reporter
+            .retry(|| folder.pack_items(id, piece.items.clone()))
+            .await;
+        let write = || folder.store_items(id, piece.number, file.clone());
         let written = (reporter.retry(write).await, piece.bytes);
         drop(piece);
         Some(written)

@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tracing::warn;
 
 use super::record::Kind;
-use super::{Error, close, continuous, fork, own_cluster, own_folder, record};
+use super::{Error, close, continuous, fork, own_cluster, own_folder, record, repository};
 use crate::core::admin::Admin;
 use crate::core::background::reporter::Topic;
 use crate::core::background::shards::soon;
@@ -165,5 +165,7 @@ async fn end_archive(admin: &Admin, table: &Table, archive: u64) -> Result<(), E
         }
     }
     let millis = admin.now_millis();
+    // The key may have changed meanwhile.
+    let folder = repository(admin)?.folder(folder.id);
     Ok(folder.write_end(End { millis, cause }).await?)
 }

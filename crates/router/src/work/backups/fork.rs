@@ -53,11 +53,13 @@ pub(super) struct Guard {
     pub(super) known: BTreeSet<FileName>,
     /// No check is needed before this time.
     pub(super) rests_until: Option<Instant>,
+    /// The last check could not tell whose this file is.
+    pub(super) locked: Option<backup::Error>,
 }
 
 impl Guard {
     /// Fails if a file around the number `last` or beyond is not from this cluster. Returns the
-    /// numbers and the headers of the new ones. `fresh` has the newest files if the caller has just
+    /// names and the headers of the new ones. `fresh` has the newest files if the caller has just
     /// listed them, and the time that this took.
     pub(super) async fn check(
         &mut self,
@@ -65,7 +67,7 @@ impl Guard {
         folder: &Folder,
         (last, fresh): (u64, Option<(ChangeFiles, Duration)>),
         answers: &Answers,
-    ) -> Result<Vec<(u64, Header)>, Error> {
+    ) -> Result<Vec<(FileName, Header)>, Error> {
         let (began, id, mut added) = (Instant::now(), folder.id, Vec::new());
         if Some(began) < self.rests_until || mutant!(ForkUnnoticed) {
             return Ok(added);
@@ -90,6 +92,7 @@ impl Guard {
                 |now: &Answers| now.lack.is_none() && now.bounds.keys().eq(answers.bounds.keys());
             judge(admin, id, |now| go_on(now).then_some(false)).await?;
         }
+        self.locked = None;
         for (name, _) in files? {
             if self.known.contains(&name) {
                 continue;
@@ -99,9 +102,13 @@ impl Guard {
                     if is_own(&header, answers) != Some(true) {
                         judge(admin, id, |now| is_own(&header, now)).await?;
                     }
-                    added.push((name.number, header));
+                    added.push((name.clone(), header));
                 }
                 Err(error) if error.is_damage() => {}
+                Err(error) if error.is_locked() => {
+                    self.locked = Some(error);
+                    continue;
+                }
                 Err(error) => return Err(error.into()),
             }
             self.known.insert(name);
@@ -171,8 +178,11 @@ pub(super) async fn check_backups(admin: &Admin, table: &Table) -> Result<(), Er
     let mut ids = repository.archives_from(folder, first, usize::MAX).await?;
     ids.retain(|it| !record::is_continuous(it.number));
     for id in ids.into_iter().rev().take(CHECKED_BACKUPS) {
-        match repository.folder(id).info().await {
+        match repository.folder(id).unverified().info().await {
             Ok(Some(info)) if leaves_for(admin, table, id, &info).await? => break,
+            Err(error) if error.is_locked() => {
+                warn!(%error, "can't tell whether a copy of the cluster has made a backup")
+            }
             Err(error) if !error.is_damage() => return Err(error.into()),
             _ => {}
         }
@@ -230,7 +240,7 @@ pub(super) async fn left_behind(
     }
     match folder.info().await {
         Ok(None) => {}
-        Err(error) if !error.is_damage() => return Err(error.into()),
+        Err(error) if !error.is_about_file() => return Err(error.into()),
         _ => return Ok(None),
     }
     let is_elsewhere = |cluster, table| cluster != id.cluster && table == id.table;
@@ -253,7 +263,7 @@ pub(super) async fn left_behind(
 
 /// Whether a copy of the cluster has made this backup. With a schedule, both choose the same numbers.
 async fn is_of_copy(admin: &Admin, id: ArchiveId) -> Result<bool, Error> {
-    let info = match repository(admin)?.folder(id).info().await {
+    let info = match repository(admin)?.folder(id).unverified().info().await {
         Err(error) if error.is_damage() => None,
         info => info?,
     };

@@ -21,7 +21,9 @@ use watchdog::tasks::spawn_owned;
 
 use super::catalog::{Backup, State};
 use super::record::{Kind, Named};
-use super::{Error, cataloguer, close, fork, own_cluster, own_folder, record, repository};
+use super::{
+    Error, active_key, cataloguer, close, fork, own_cluster, own_folder, record, repository,
+};
 use crate::core::access::clearance::Judged;
 use crate::core::admin::Admin;
 use crate::core::background::backoff::Backoff;
@@ -46,6 +48,7 @@ pub(crate) async fn create(
     }
     repository(admin)?;
     admin.check_level(Level::BACKUPS, deadline).await?;
+    active_key::prepare_archive(admin).await?;
     // The rest of the time is for cleaning up.
     let deadline = deadline - deadline.saturating_duration_since(Instant::now()) / 5;
     let mut added = Vec::new();
@@ -330,10 +333,18 @@ pub(crate) async fn delete(admin: &Admin, backup: &Backup) -> Result<(), Error> 
     let (id, folder) = (backup.id, repository(admin)?.folder(backup.id));
     let since = admin.now_millis().saturating_sub(backup::IDLE_MILLIS);
     // A history under this cluster's id may be that of a copy.
-    if let State::Continuous(history) = &backup.state
-        && history.end.is_none()
-        && (*history.window.end() > since || folder.is_written_since(since).await?)
-    {
+    let may_be_written = match &backup.state {
+        State::Continuous(history) => {
+            history.end.is_none()
+                && (*history.window.end() > since || folder.is_written_since(since).await?)
+        }
+        State::Locked(_) if backup.info.time.is_none() => {
+            let has_ended = matches!(folder.unverified().end().await, Ok(Some(_)));
+            !has_ended && folder.is_written_since(since).await?
+        }
+        _ => false,
+    };
+    if may_be_written {
         let cluster = id.cluster;
         return Err(Error::BackupInUse(format!(
             "cluster {cluster} may still write this history: turn it off there, or wait ten minutes if that cluster is gone"

@@ -55,7 +55,8 @@ impl Point {
         cluster: Option<ClusterId>,
     ) -> Result<(), Error> {
         let cluster = cluster.unwrap_or(self.archive.cluster);
-        let Some(catalogue) = cataloguer::readable(admin, cluster).await? else {
+        let reader = repository(admin)?.for_restore(cluster, self.time.millis());
+        let Some(catalogue) = cataloguer::readable(admin, &reader, cluster).await? else {
             return Ok(());
         };
         self.source_nodes = Some(catalogue.nodes);
@@ -89,23 +90,19 @@ pub(crate) async fn of_backup(
         (State::Failed(reason), _) => Err(Error::Broken(format!(
             "the backup can't be restored: {reason}"
         ))),
+        (State::Locked(error), _) => Err(error.clone().into()),
         (State::Continuous(history), _) => {
             let timeline = super::timeline(admin, &folder, at).await?;
-            in_timeline(
-                admin,
-                &folder,
-                &timeline,
-                &history.window,
-                at,
-                history.table.clone(),
-            )
+            let table = history.table.clone();
+            let point = in_timeline(admin, &folder, &timeline, &history.window, at, table)?;
+            authenticate(admin, &folder, point).await
         }
         (State::Available { .. }, Some(time)) if at.is_none() => {
             let copies = folder.copies().await?;
             let (copy, manifest) = copies
                 .serving(Timestamp(u64::MAX))
                 .ok_or_else(|| folder.lacks_copy(&copies))?;
-            Ok(Point {
+            let point = Point {
                 archive: backup.id,
                 copy: *copy,
                 time,
@@ -113,12 +110,41 @@ pub(crate) async fn of_backup(
                 items: manifest.items,
                 bytes: manifest.bytes,
                 source_nodes: None,
-            })
+            };
+            authenticate(admin, &folder, point).await
         }
         (State::Available { .. }, _) => Err(Error::InvalidTime(
             "a backup on demand has only one time".to_owned(),
         )),
     }
+}
+
+/// A point is chosen among all files. If its time allows no plain ones, this takes its copy and its
+/// table from the others, or refuses it.
+async fn authenticate(admin: &Admin, folder: &Folder, point: Point) -> Result<Point, Error> {
+    let millis = point.time.millis();
+    let folder = folder.for_restore(millis);
+    let info = folder.required_info().await?;
+    if folder.takes_plain() {
+        return Ok(point);
+    }
+    let mut timeline = super::timeline(admin, &folder, Some(millis)).await?;
+    let latest_copy = info.time.map_or(point.time, |_| Timestamp(u64::MAX));
+    let lacks_changes = info.time.is_none() && timeline.resolved() < Some(point.time);
+    if let Some(error) = timeline.unreadable.take().filter(|_| lacks_changes) {
+        return Err(error.into());
+    }
+    let Some((copy, manifest)) = timeline.copies.serving(latest_copy) else {
+        return Err(folder.lacks_copy(&timeline.copies).into());
+    };
+    let newest = timeline.newest.filter(|_| info.time.is_none());
+    Ok(Point {
+        copy: *copy,
+        table: newest.map_or(info.table, |it| it.table),
+        items: manifest.items,
+        bytes: manifest.bytes,
+        ..point
+    })
 }
 
 /// A table at the end of the millisecond `at`, or with all writes that were confirmed before the
@@ -167,6 +193,9 @@ pub(crate) async fn at_time(
                 refusal = error;
             }
             Err(Error::InvalidTime(_)) => {}
+            // An older history may have the time.
+            Err(Error::Archive(error))
+                if error.is_locked() && at.is_some_and(|it| it < backup.id.number) => {}
             found => return found,
         }
     }
@@ -208,14 +237,14 @@ async fn of_table(
         at = at.or(Some(latest));
         let copies = folder.copies_for(Timestamp::end_of_millis(at.unwrap_or(latest)));
         timeline.copies = admin.shared.call_lists.in_turn(Box::pin(copies)).await?;
-        (window, timeline.damage) = (timeline.copies.window(start, latest), None);
+        (window, timeline.unreadable) = (timeline.copies.window(start, latest), None);
     } else {
         refuse_fork(admin, &folder, &timeline, deadline).await?;
     }
     let Some(window) = window else {
         let damage = timeline
-            .damage
-            .or(timeline.copies.damage.into_iter().next());
+            .unreadable
+            .or(timeline.copies.unreadable.into_iter().next());
         let incomplete = || {
             Error::InvalidTime(format!(
                 "the first copy of table {} is not complete yet",
@@ -224,14 +253,12 @@ async fn of_table(
         };
         return Err(damage.map_or_else(incomplete, Error::from));
     };
-    in_timeline(
-        admin,
-        &folder,
-        &timeline,
-        &window,
-        at,
-        Definition::of(table),
-    )
+    let table = Definition::of(table);
+    let point = in_timeline(admin, &folder, &timeline, &window, at, table.clone())?;
+    Ok(Point {
+        table,
+        ..authenticate(admin, &folder, point).await?
+    })
 }
 
 /// The newest times may come from a copy of the cluster, until a round notices that. A table whose
@@ -264,7 +291,7 @@ fn in_timeline(
 ) -> Result<Point, Error> {
     let latest = utc(*window.end());
     if let Some(damage) = timeline
-        .damage
+        .unreadable
         .as_ref()
         .filter(|_| at.is_none_or(|at| at > *window.end()))
     {
@@ -289,7 +316,7 @@ fn in_timeline(
     else {
         if let Some(damage) = timeline
             .copies
-            .damage
+            .unreadable
             .first()
             .filter(|_| at < *window.start())
         {

@@ -13,6 +13,7 @@
 //! source, whose changes must follow its parent's. So it *enters* by a file that has none of its
 //! changes, after the round has read its predecessor to the end.
 
+mod keys;
 mod start;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -26,9 +27,9 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use watchdog::tasks::spawn_owned;
 
-use super::Error;
 use super::close::{self, Answers};
 use super::fork::Guard;
+use super::{Error, active_key};
 use crate::core::admin::Admin;
 use crate::core::background::{changes, shards};
 
@@ -46,6 +47,10 @@ pub(super) struct Writer<'a> {
     guard: Guard,
     /// The store has the changes up to these positions.
     stored: Positions,
+    /// Files without the active key claim the changes up to these positions. See [`keys`].
+    claimed: Positions,
+    /// See [`Header::backup_time`].
+    backup_time: Option<Timestamp>,
     /// The highest number of a change file that it knows. `None` until it has looked.
     number: Option<u64>,
     /// The highest resolved time in the files that it knows. Each new file names at least this one,
@@ -57,7 +62,7 @@ pub(super) struct Writer<'a> {
 pub(super) struct Round {
     /// `None` unless all shards have answered, and all their changes are stored.
     pub(super) complete: Option<Complete>,
-    /// Why the resolved time does not advance.
+    /// Why the resolved time does not advance, or which new file is locked.
     pub(super) trouble: Option<String>,
     /// The size of the changes that it has stored.
     pub(super) bytes: usize,
@@ -126,6 +131,8 @@ impl<'a> Writer<'a> {
             folder,
             guard: Guard::default(),
             stored: Positions::new(),
+            claimed: Positions::new(),
+            backup_time: None,
             number: None,
             resolved: None,
         }
@@ -134,16 +141,18 @@ impl<'a> Writer<'a> {
     /// Runs a round that closes the shards now, or at `least` if that is later.
     pub(super) async fn round(&mut self, least: Timestamp) -> Result<Round, Error> {
         let (admin, id) = (self.admin, self.folder.id);
-        let Some(info) = self.folder.info().await? else {
-            return Err(Error::Delayed(format!(
-                "the backup store has no file {id}/archive.json: give all routers the same --backup-store. \
-                 If the file is lost, run `minidynamo backup enable` again"
-            )));
-        };
+        let info = self.read_info().await?;
         let time = Timestamp::end_of_millis(admin.now_millis()).max(least);
         let answers = close::close(admin, id.table, id.number, time).await?;
-        let first = first_sources(&info, &answers)?;
+        if !mutant!(RoundWithOldKey) {
+            active_key::confirm(admin, self.folder.encryption()).await?;
+        }
+        let first = first_sources(&info.content, &answers)?;
         self.follow_store(&answers).await?;
+        let info = self.with_active_key(info).await?;
+        self.backup_time = info
+            .time
+            .filter(|_| self.folder.encryption().active().is_some());
         self.choose_layout(&info).await?;
         for (source, start) in first {
             self.stored.entry(source).or_insert(start);
@@ -178,7 +187,8 @@ impl<'a> Writer<'a> {
             }),
             trouble: objection
                 .or(answers.refusal())
-                .or_else(|| lowest.and_then(|it| stuck(it, time))),
+                .or_else(|| lowest.and_then(|it| stuck(it, time)))
+                .or_else(|| self.guard.locked.as_ref().map(ToString::to_string)),
             bytes: reading.bytes,
         })
     }
@@ -309,6 +319,7 @@ impl<'a> Writer<'a> {
             after: after.clone(),
             resolved,
             origin: answers.origin(),
+            backup_time: self.backup_time,
         };
         let folder = self.folder.clone();
         let file = spawn_owned(async move { folder.pack_changes(header, pending.lines).await });

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use self::standing::{Last, Standing};
 use super::record::Kind;
-use super::{Error, continuous, fork, on_demand, own_cluster, repository, retention};
+use super::{Error, active_key, continuous, fork, on_demand, own_cluster, repository, retention};
 use crate::core::admin::Admin;
 use crate::core::background::backoff::Backoff;
 use crate::core::background::protection::{BackupPolicy, is_covered};
@@ -168,7 +168,8 @@ async fn last_backup(admin: &Admin, table: &Table) -> Result<Option<Last>, Error
         for id in ids.into_iter().rev().take(MOST_FAILED) {
             let folder = repository.folder(id);
             let info = match folder.info().await {
-                Err(error) if error.is_damage() => None,
+                // A backup that this router can't read protects nothing.
+                Err(error) if error.is_about_file() => None,
                 info => info?,
             };
             if let Some((scheduled, time)) = info.and_then(|it| it.scheduled.zip(it.time))
@@ -195,6 +196,7 @@ async fn begin(
         return Ok(Vec::new());
     }
     check_level(admin).await?;
+    active_key::prepare_archive(admin).await?;
     // A clock that is behind must not shorten the backup's life.
     let now = admin.now_millis();
     let latest = retention::clock(admin)?.latest_millis(now).await?;

@@ -132,13 +132,9 @@ impl Search<'_> {
             return Ok(known);
         }
         for id in self.repository.archives_from(table, 0, AT_ONCE).await? {
-            match self.repository.folder(id).info().await {
-                Ok(Some(info)) => {
-                    names.lock().insert(table.1, info.table.name.clone());
-                    return Ok(Some(info.table.name));
-                }
-                Err(error) if !error.is_damage() => return Err(error.into()),
-                _ => {}
+            if let Some(info) = self.repository.folder(id).described().await? {
+                names.lock().insert(table.1, info.table.name.clone());
+                return Ok(Some(info.table.name));
             }
         }
         Ok(None)
@@ -236,7 +232,7 @@ impl Search<'_> {
         {
             match found {
                 Ok(backup) => backups.extend(backup),
-                Err(Error::Archive(error)) if error.is_damage() => {
+                Err(Error::Archive(error)) if error.is_about_file() => {
                     warn!(%error, "a backup can't be listed");
                 }
                 Err(error) => return Err(error),

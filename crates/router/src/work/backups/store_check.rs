@@ -132,7 +132,7 @@ async fn look_for_restored_archives(admin: &Admin) -> Infallible {
             .tables()
             .find_map(|it| source(&it.value));
         if let Some(archive) = archive {
-            let is_there = matches!(repository.folder(archive).info().await, Ok(Some(_)));
+            let is_there = matches!(repository.folder(archive).described().await, Ok(Some(_)));
             admin.shared.share.set_store_checked(is_there);
             sleep(admin.options.timing.backups.check_every).await;
         } else {

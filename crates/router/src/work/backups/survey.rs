@@ -11,7 +11,7 @@ use ::dynamodb::backup::survey::{Cluster, Page, Request, Standing, Table};
 use backup::catalogue::{Author, Catalogue};
 use backup::{Info, Repository};
 use futures::future::try_join_all;
-use model::{ArchiveId, CollectTree as _, TableId, TableState};
+use model::{ArchiveId, ClusterId, CollectTree as _, TableId, TableState};
 use tokio::time::Instant;
 
 use super::catalog::{self, Backup, State};
@@ -46,13 +46,17 @@ pub(crate) async fn page(
     backup_name: Option<&str>,
     until: Instant,
 ) -> Result<Page<Backup>, Error> {
-    let (catalogue, damage) = match cataloguer::stored(admin, request.cluster).await {
-        Err(Error::Archive(error)) if error.is_damage() => (None, Some(error.to_string())),
+    let repository = repository(admin)?;
+    let (catalogue, damage) = match catalogue(admin, &repository, request.cluster).await {
+        // A caller that takes deleted tables too can do without a locked one.
+        Err(error) if error.is_damage() || (error.is_locked() && request.with_deleted) => {
+            (None, Some(error.to_string()))
+        }
         found => (found?, None),
     };
     let survey = Survey {
         admin,
-        repository: repository(admin)?,
+        repository,
         request,
         backup_name,
         catalogue,
@@ -81,6 +85,20 @@ pub(crate) async fn page(
     Ok(page)
 }
 
+/// A plain catalogue counts like a backup of the time at which it was written.
+async fn catalogue(
+    admin: &Admin,
+    repository: &Repository,
+    cluster: ClusterId,
+) -> Result<Option<Arc<Catalogue>>, backup::Error> {
+    let Some(found) = cataloguer::unverified(admin, repository, cluster).await? else {
+        return Ok(None);
+    };
+    let reader = repository.for_restore(cluster, found.content.written_millis);
+    reader.admit_catalogue(cluster, &found)?;
+    Ok(Some(found.content))
+}
+
 impl Survey<'_> {
     async fn cluster(&self, damage: Option<String>) -> Result<Cluster, Error> {
         let mut cluster = Cluster {
@@ -97,17 +115,17 @@ impl Survey<'_> {
                 .count();
         }
         for id in self.repository.clusters().await? {
-            match cataloguer::stored(self.admin, id).await {
-                Ok(Some(other)) if other.former_ids.contains(&self.request.cluster) => {
+            match cataloguer::unverified(self.admin, &self.repository, id).await {
+                Ok(Some(other)) if other.content.former_ids.contains(&self.request.cluster) => {
                     cluster.forks.push(id);
                 }
                 Ok(_) => {}
-                Err(Error::Archive(error)) if error.is_damage() => {
+                Err(error) if error.is_about_file() => {
                     cluster
                         .unreadable
                         .extend((id != self.request.cluster).then_some(id));
                 }
-                Err(error) => return Err(error),
+                Err(error) => return Err(error.into()),
             }
         }
         Ok(cluster)
@@ -239,20 +257,23 @@ impl Survey<'_> {
         Ok(())
     }
 
-    /// A damaged file that hides a table's newest state. A backup that was only interrupted has none.
+    /// A damaged or locked file that hides a table's newest state. A backup that was only interrupted has none.
     async fn damage(&self, backups: &[Backup]) -> Result<Option<backup::Error>, Error> {
         let history = backups.iter().rfind(|it| it.info.time.is_none());
         let on_demand = backups.iter().rfind(|it| it.info.time.is_some());
         for newest in [history, on_demand] {
             match newest.map(|it| (it.id, &it.state)) {
                 Some((_, State::Continuous(it))) if it.end.is_none() => {
-                    return Ok(it.damage.clone());
+                    return Ok(it.unreadable.clone());
                 }
+                Some((_, State::Locked(error))) => return Ok(Some(error.clone())),
                 Some((id, State::Failed(_))) => {
                     let folder = self.repository.folder(id);
                     let mut timeline = super::timeline(self.admin, &folder, None).await?;
                     let damage = folder.required_info().await.err();
-                    let damage = damage.or(timeline.damage).or(timeline.copies.damage.pop());
+                    let damage = damage
+                        .or(timeline.unreadable)
+                        .or(timeline.copies.unreadable.pop());
                     if damage.is_some() {
                         return Ok(damage);
                     }
@@ -330,7 +351,7 @@ impl Survey<'_> {
                 match catalog::read(self.admin, &self.repository.folder(id), &is_wanted).await {
                     Ok(Some(backup)) => backup,
                     Ok(None) => continue,
-                    Err(Error::Archive(error)) if error.is_damage() => continue,
+                    Err(Error::Archive(error)) if error.is_about_file() => continue,
                     Err(error) => return Err(error),
                 };
             if self.author(id, &backup.info) == Author::Unknown {

@@ -25,18 +25,22 @@ pub(super) async fn run(admin: &Admin) {
     let mut tasks = Duties::new("backups and restores");
     let mut changes = admin.directory.changes();
     let mut roster = admin.shared.share.roster_changes();
+    let mut keys = admin.options.backup_keys.changes();
+    let mut active_key = admin.shared.key.changes();
+    // Counts the changes of both.
+    let mut keying = 0_u64;
     loop {
         changes.borrow_and_update();
         roster.borrow_and_update();
-        // With another folder in the backup store, all tasks begin again.
+        // With another folder in the backup store, or with other keys, all tasks begin again.
         let (folder, mut wanted) = (backups::own_cluster(admin).ok(), Vec::new());
         for entry in admin.directory.snapshot().tables() {
             let id = entry.value.id;
             let own = duties(&entry.value).filter(|_| share::owns(admin, &share::of_table(id)));
-            let keys = own.map(|duty| (folder, id, duty));
+            let keys = own.map(|duty| (folder, keying, id, duty));
             wanted.extend(keys.map(|key| (key, Arc::clone(entry))));
         }
-        tasks.set(wanted, |&(_, _, duty), entry| {
+        tasks.set(wanted, |&(.., duty), entry| {
             let admin = admin.clone();
             async move {
                 work(&admin, &entry.value, duty).await;
@@ -46,6 +50,8 @@ pub(super) async fn run(admin: &Admin) {
         });
         tokio::select! {
             biased;
+            Ok(()) = keys.changed() => keying += 1,
+            Ok(()) = active_key.changed() => keying += 1,
             Ok(()) = changes.changed() => {}
             Ok(()) = roster.changed() => {}
             () = tasks.ended() => {}

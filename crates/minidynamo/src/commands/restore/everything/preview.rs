@@ -55,7 +55,7 @@ pub(super) fn lines(survey: &Survey, plan: &Plan<'_>) -> Vec<String> {
         lines.push(format!("warning: a copy of that cluster went on as {id}: make sure that you restore the original"));
     }
     for id in &cluster.unreadable {
-        lines.push(format!("warning: the catalogue of cluster {id} is damaged: if that was a copy of this one, make sure that you restore the original"));
+        lines.push(format!("warning: the catalogue of cluster {id} is damaged, or of a later release: if that was a copy of this one, make sure that you restore the original"));
     }
     for id in &cluster.former_ids {
         lines.push(format!(

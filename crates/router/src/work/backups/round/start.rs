@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use backup::{ChangeFiles, Header, Info, MOST_LAG, Timeline};
+use backup::{ChangeFiles, Info, MOST_LAG, Timeline};
 use model::{Bounds, Level, Timestamp};
 use tokio::time::Instant;
 
@@ -13,19 +13,20 @@ impl Writer<'_> {
     /// Learns what other writers have stored.
     pub(super) async fn follow_store(&mut self, answers: &Answers) -> Result<(), Error> {
         let (admin, mut fresh) = (self.admin, None);
+        self.accept_claims(answers);
         if self.number.is_none() || self.lacks_settled(answers).is_some() {
             self.guard.rests_until = None;
             let find = Box::pin(self.find_stored(answers));
             fresh = Some(admin.shared.archive_lists.in_turn(find).await?);
         }
         let newest = (self.number.unwrap_or_default(), fresh);
-        for (number, header) in self
+        for (name, header) in self
             .guard
             .check(admin, &self.folder, newest, answers)
             .await?
         {
-            self.number = self.number.max(Some(number));
-            self.learn(&header);
+            self.number = self.number.max(Some(name.number));
+            self.learn(&header, name.key);
         }
         Ok(())
     }
@@ -72,18 +73,25 @@ impl Writer<'_> {
         // The number must be known before the positions, in case this future is dropped.
         self.number = self.number.max(Some(last));
         if let Some(header) = &timeline.newest {
-            self.learn(header);
+            self.learn(header, timeline.newest_key);
         }
         let mut damage = None;
+        let mut has_locked = false;
         while let Some((name, _)) = files.next_down_to(last.saturating_sub(MOST_LAG)).await? {
             match self.folder.read_header(&name).await {
-                Ok(header) => self.learn(&header),
+                Ok(header) => self.learn(&header, name.key),
+                Err(error) if error.is_locked() => has_locked = true,
                 Err(error) if error.is_damage() => damage = Some(error),
                 Err(error) => return Err(error.into()),
             }
+            self.accept_claims(answers);
             if self.lacks_settled(answers).is_none() {
                 break;
             }
+        }
+        if has_locked {
+            self.presume_settled(answers);
+            self.accept_claims(answers);
         }
         match (self.lacks_settled(answers), damage) {
             (None, _) => Ok(fresh),
@@ -92,10 +100,5 @@ impl Writer<'_> {
                 "the backup store has lost changes of shard {shard}"
             ))),
         }
-    }
-
-    fn learn(&mut self, stored: &Header) {
-        stored.advance(&mut self.stored);
-        self.resolved = self.resolved.max(stored.resolved);
     }
 }

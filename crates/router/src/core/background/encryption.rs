@@ -1,0 +1,174 @@
+//! How this router encrypts backups. That follows from its own keys, and from the cluster's
+//! [record](super::key_record).
+
+use backup::{Encryption, KeyFile, KeyId, PlainFiles, Writing};
+use locks::watch;
+use model::ClusterId;
+
+use super::key_record::{Cause, KeyRecord};
+use super::share;
+use crate::core::admin::Admin;
+
+/// The backup keys of a process. Its routers notice when they change.
+#[derive(Debug, Default)]
+pub struct BackupKeyring(watch::Sender<KeyFile>);
+
+impl BackupKeyring {
+    /// Replaces the keys. Returns whether they differ.
+    pub fn set(&self, keys: KeyFile) -> bool {
+        self.0
+            .send_if_modified(|known| std::mem::replace(known, keys) != *known)
+    }
+
+    pub(crate) fn get(&self) -> KeyFile {
+        self.0.borrow().clone()
+    }
+
+    pub(crate) fn changes(&self) -> watch::Receiver<impl Send + Sync + use<>> {
+        self.0.subscribe()
+    }
+}
+
+/// The record, if the cluster has one, or why this router can't tell.
+pub(crate) type Knowledge = Result<Option<KeyRecord>, String>;
+
+/// The record as this router knows it. It outlives sessions.
+pub(crate) struct KnownKey(watch::Sender<Knowledge>);
+
+impl Default for KnownKey {
+    fn default() -> Self {
+        let unread = "this router has not read ZooKeeper yet".to_owned();
+        Self(watch::Sender::new(Err(unread)))
+    }
+}
+
+impl KnownKey {
+    pub(crate) fn get(&self) -> Knowledge {
+        self.0.borrow().clone()
+    }
+
+    pub(crate) fn record(&self) -> Option<KeyRecord> {
+        self.get().ok().flatten()
+    }
+
+    /// Ignores an answer of ZooKeeper that a newer one has overtaken.
+    pub(crate) fn learn(&self, read: Knowledge) {
+        let generation = |it: &Knowledge| Some(it.as_ref().ok()?.as_ref()?.generation);
+        self.0.send_if_modified(|known| {
+            generation(known) <= generation(&read) && std::mem::replace(known, read) != *known
+        });
+    }
+
+    pub(crate) fn changes(&self) -> watch::Receiver<impl Send + Sync + use<>> {
+        self.0.subscribe()
+    }
+}
+
+/// What `status` and the metrics say.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct BackupEncryption {
+    /// One of `on`, `off` (by an operator), `waiting` (for the first key), `none` and `unknown`.
+    pub state: &'static str,
+    /// The id of the active key.
+    pub active_key: Option<String>,
+    /// This router has a backup store, but not that key.
+    pub lacks_key: bool,
+    /// Why a new key is not active, or why the state is unknown.
+    pub trouble: Option<String>,
+}
+
+/// The keys and rules for this router's next work. `cluster` is its id in the backup store.
+pub(crate) fn current(admin: &Admin, cluster: Option<ClusterId>) -> Encryption {
+    let keys = admin.options.backup_keys.get();
+    let known = admin.shared.key.get();
+    let limited = |except| PlainFiles::Limited {
+        until_millis: admin.options.accept_plain_until,
+        except,
+    };
+    let plain = match &known {
+        Ok(None) if keys.is_empty() => PlainFiles::Accepted,
+        Ok(None) => limited(cluster),
+        Ok(Some(record)) if record.is_off => PlainFiles::Accepted,
+        Ok(Some(_)) | Err(_) => limited(None),
+    };
+    Encryption {
+        writing: writing(&known, &keys),
+        generation: known.ok().flatten().map(|it| it.generation),
+        plain,
+        keys,
+    }
+}
+
+fn writing(known: &Knowledge, keys: &KeyFile) -> Writing {
+    let active = match known {
+        Ok(record) => record.as_ref().and_then(KeyRecord::active),
+        Err(why) => return Writing::Refused(why.clone()),
+    };
+    let Some(id) = active else {
+        return Writing::Plain;
+    };
+    match keys.get(id) {
+        Some(key) => Writing::With(key.clone()),
+        None => Writing::Refused(format!("this router {}", lacks(id))),
+    }
+}
+
+/// The active key, if this router needs it and does not have it.
+pub(crate) fn missing_key(admin: &Admin) -> Option<KeyId> {
+    admin.options.backup_store.as_ref()?;
+    let active = admin.shared.key.record()?.active();
+    active.filter(|it| admin.options.backup_keys.get().get(*it).is_none())
+}
+
+/// The end of a sentence about a router.
+pub(crate) fn lacks(key: KeyId) -> String {
+    format!(
+        "lacks the active backup key {key}: add it to the file of --backup-keys. If it is lost, create \
+         a new key, and run `minidynamo backup key on`"
+    )
+}
+
+pub(crate) fn describe(admin: &Admin) -> BackupEncryption {
+    let record = match admin.shared.key.get() {
+        Ok(record) => record,
+        Err(why) => {
+            return BackupEncryption {
+                state: "unknown",
+                trouble: Some(why),
+                ..BackupEncryption::default()
+            };
+        }
+    };
+    let holders = share::key_holders(&admin.shared.share.roster());
+    let trouble = match KeyRecord::next(record.as_ref(), &holders, Cause::Files, 0) {
+        Ok(None) => None,
+        Ok(Some(_)) => Some(
+            "all routers have the key, but it needs ZooKeeper, and the upgrade of all processes must be finished".to_owned(),
+        ),
+        Err(why) => Some(why),
+    };
+    let active = record.as_ref().and_then(KeyRecord::active);
+    let state = match record {
+        Some(_) if active.is_some() => "on",
+        Some(_) => "off",
+        None if trouble.is_some() || !admin.options.backup_keys.get().is_empty() => "waiting",
+        None => "none",
+    };
+    BackupEncryption {
+        state,
+        active_key: active.map(String::from),
+        lacks_key: missing_key(admin).is_some(),
+        trouble,
+    }
+}
+
+impl BackupEncryption {
+    pub(crate) fn notice(&self) -> Option<String> {
+        let what = match self.state {
+            "on" => "Backups keep their present key",
+            "waiting" => "Backups are not encrypted yet",
+            _ => "No backups can be written",
+        };
+        Some(format!("{what}: {}.", self.trouble.as_ref()?))
+    }
+}

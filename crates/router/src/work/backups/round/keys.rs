@@ -1,0 +1,97 @@
+//! Lets a history go on when its key changes.
+//!
+//! A round confirms its key with ZooKeeper after it has closed the shards. So a file with an old key
+//! has only changes from before the switch, however late it arrives. The first copy with the new key
+//! begins after the switch, and later restores need nothing older.
+//!
+//! A file without the active key may be forged, and a round must not sign what it claims. So the
+//! round takes the table from ZooKeeper, and continues from the positions that the shards have settled.
+
+use backup::{Definition, Header, Info, KeyId, Keyed};
+
+use super::{Answers, Error, Writer};
+use crate::core::background::shards;
+use crate::work::backups::record;
+
+impl Writer<'_> {
+    /// Reads `archive.json`. A history goes on without a former key of this cluster. Any other unknown
+    /// key may be that of a clone, or an active one that ZooKeeper has lost.
+    pub(super) async fn read_info(&self) -> Result<Keyed<Info>, Error> {
+        let id = self.folder.id;
+        let found = match self.folder.keyed_info().await {
+            Err(locked) if locked.is_locked() && record::is_continuous(id.number) => {
+                let claimed = self.folder.unverified().keyed_info().await?;
+                Some(claimed.filter(|it| self.is_retired(it.key)).ok_or(locked)?)
+            }
+            found => found?,
+        };
+        let info = found.ok_or_else(|| {
+            Error::Delayed(format!(
+                "the backup store has no file {id}/archive.json: give all routers the same --backup-store. \
+                 If the file is lost, run `minidynamo backup enable` again"
+            ))
+        })?;
+        if let Some(key) = info.key
+            && self.folder.encryption().generation.is_none()
+        {
+            return Err(Error::Delayed(format!(
+                "it is encrypted with key {key}, but no key is active: give all routers the same file with --backup-keys"
+            )));
+        }
+        Ok(info)
+    }
+
+    /// Whether the cluster has stopped using a key.
+    fn is_retired(&self, key: Option<KeyId>) -> bool {
+        let Some((key, record)) = key.zip(self.admin.shared.key.record()) else {
+            return false;
+        };
+        record.former.contains(&key) || (record.is_off && record.key == Some(key))
+    }
+
+    /// Writes a history's `archive.json` again, unless it has the active key. That of a backup on
+    /// demand stays, because only this file has the backup's time.
+    pub(super) async fn with_active_key(&self, found: Keyed<Info>) -> Result<Info, Error> {
+        let id = self.folder.id;
+        if found.key == self.folder.encryption().active() || !record::is_continuous(id.number) {
+            return Ok(found.content);
+        }
+        let info = Info {
+            table: Definition::of(&shards::current(self.admin, id.table)?.value),
+            name: None,
+            time: None,
+            scheduled: None,
+            ..found.content
+        };
+        self.folder.write_info(&info).await?;
+        Ok(info)
+    }
+
+    /// Notes the first line of a stored file with this key.
+    pub(super) fn learn(&mut self, stored: &Header, key: Option<KeyId>) {
+        if key == self.folder.encryption().active() || mutant!(RoundSignsClaims) {
+            stored.advance(&mut self.stored);
+            self.resolved = self.resolved.max(stored.resolved);
+        } else {
+            stored.advance(&mut self.claimed);
+        }
+    }
+
+    /// A locked file may have all that the shards have settled.
+    pub(super) fn presume_settled(&mut self, answers: &Answers) {
+        for (&source, bounds) in &answers.bounds {
+            let claimed = self.claimed.entry(source).or_default();
+            *claimed = bounds.settled.max(*claimed);
+        }
+    }
+
+    /// Believes the claims as far as the shards confirm them. Later changes are stored once more.
+    pub(super) fn accept_claims(&mut self, answers: &Answers) {
+        for (&source, bounds) in &answers.bounds {
+            if bounds.settled > bounds.start && self.claimed.get(&source) >= Some(&bounds.settled) {
+                let stored = self.stored.entry(source).or_default();
+                *stored = bounds.settled.max(*stored);
+            }
+        }
+    }
+}
