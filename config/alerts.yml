@@ -276,8 +276,26 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A router can't use the backup store
-          description: "Give this router the cluster's store. The other routers do its backups meanwhile."
+          description: "Give this router the cluster's store and backup keys. The other routers do its backups meanwhile."
           manual: docs/operating/troubleshooting.md#a-backup-store-that-is-refused
+
+      - alert: MinidynamoBackupKeyMissing
+        expr: minidynamo_backup_key_missing == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: A router lacks the active backup key
+          description: "The label `key` has its id. If no router has the key, changes wait until `--change-log-space` is full, and then histories get a gap."
+          manual: docs/operating/backup-encryption.md#a-lost-key
+
+      - alert: MinidynamoBackupKeyWaiting
+        expr: max by (cluster, namespace) (minidynamo_backup_key_waiting) == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: A new backup key is not active
+          description: "If it is the first key, nothing is encrypted yet. `minidynamo status` says why: usually a router lacks the key."
+          manual: docs/operating/backup-encryption.md#turn-it-on
 
       - alert: MinidynamoTriggerFailing
         expr: max by (cluster, namespace, table, function) (minidynamo_trigger_failing) == 1

@@ -14,7 +14,8 @@
  *   problems: {table: string, shard: number, reason: string, detail: string}[], under_replicated_shards: number,
  *   quarantined_replicas: number, behind_replicas: number, notices?: string[], outdated?: string,
  *   backups?: {table: string, trouble: string | null}[], triggers?: Trigger[], zones?: Zone[], homes?: Home[],
- *   zookeeper_leader?: string, zookeeper_leader_zone?: string, revoked_keys?: number}} Status
+ *   zookeeper_leader?: string, zookeeper_leader_zone?: string, revoked_keys?: number,
+ *   backup_encryption?: {state: string, active_key: string | null, trouble: string | null}}} Status
  * @typedef {{name: string, nodes: number, reachable_nodes: number, leaders: number, round_trip_micros: Record<string, number>}} Zone
  * @typedef {{table: string, zone: string, shards: number, led_at_home: number, without_voter: number}} Home
  * @typedef {{uuid: string, table: string, function: string, enabled: boolean, failing: boolean, lag_millis?: number,

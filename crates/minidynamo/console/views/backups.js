@@ -1,8 +1,39 @@
 // The backups of all tables, also of deleted ones.
 
-import { listTables, may } from "../api.js";
-import { button, failed, h, show } from "../dom.js";
+import { call, listTables, may } from "../api.js";
+import { button, failed, h, patch, show } from "../dom.js";
 import { backupList, createBackup } from "../tables/backups.js";
+
+/** @param {import("../api.js").Status["backup_encryption"]} encryption */
+function describeEncryption(encryption) {
+  const trouble = encryption?.trouble;
+  switch (encryption?.state) {
+    case "on":
+      return `New backups are encrypted with key ${encryption.active_key}.${trouble ? ` Another key waits: ${trouble}.` : ""}`;
+    case "waiting":
+      return `New backups are not encrypted yet${trouble ? `: ${trouble}` : ""}.`;
+    case "unknown":
+      return `The active backup key is unknown: ${trouble}.`;
+    default:
+      return "New backups are not encrypted.";
+  }
+}
+
+/**
+ * A line that keeps itself up to date.
+ * @param {import("../page.js").Page} page
+ */
+function encryptionLine(page) {
+  const errors = h("div");
+  const line = h("div");
+  page.poll(errors, async () => {
+    /** @type {import("../api.js").Status} */
+    const { backup_encryption: encryption } = await call("status");
+    patch(line, h("p", { class: encryption?.trouble ? "notice warning" : "hint" }, describeEncryption(encryption)));
+    return 30_000;
+  });
+  return h("div", {}, errors, line);
+}
 
 /** @param {import("../page.js").Page} page */
 export function backupsView(page) {
@@ -18,5 +49,6 @@ export function backupsView(page) {
     }
   };
   page.title("Backups", may("admin") && button("Create backup", create, { class: "primary" }));
+  if (may("operator")) page.root.append(encryptionLine(page));
   page.root.append(errors, h("div", { class: "card" }, list.element));
 }
