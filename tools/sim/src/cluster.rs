@@ -27,6 +27,7 @@ use self::settings::{bounds, log_options, timing, tuning};
 use crate::STEP_MICROS;
 use crate::addresses::{DYNAMODB_PORT, PORT, grpc_address, zone_of};
 use crate::archives::{Auditor, SharedJournal};
+use crate::backup_keys::KeyFiles;
 use crate::backup_store::SimulatedStore;
 use crate::disks::{Death, NodeDisks};
 use crate::drill::Collector;
@@ -81,6 +82,8 @@ pub struct Cluster {
     pub ensemble: Ensemble,
     /// `None` unless the scenario has backups or a drill.
     pub backup_store: Option<Arc<SimulatedStore>>,
+    /// `None` unless the scenario has backup keys.
+    pub backup_keys: Option<KeyFiles>,
     /// `None` unless the scenario has triggers.
     pub functions: Option<Arc<SimulatedFunctions>>,
     /// `None` unless the drill has a trigger.
@@ -157,6 +160,7 @@ impl Cluster {
             functions: functions.map(Arc::new),
             collector: (scenario.drill == Some(Drill::Trigger)).then(Arc::default),
             backup_store: has_store.then(store).map(Arc::new),
+            backup_keys: scenario.backup_keys.map(KeyFiles::new),
             fewest_replicas: scenario.workload.tables.iter().map(|it| it.replicas).min(),
             has_jobs: scenario.workload.jobs,
             shard_age: scenario.workload.links.map(|_| crate::workload::SHARD_AGE),
@@ -209,6 +213,7 @@ impl Cluster {
             journal,
             self.time(),
             self.timing.backups.day,
+            self.backup_keys.as_ref().map(|it| it.beginning),
             rng,
         ))
     }
@@ -324,6 +329,11 @@ impl Cluster {
         let shard_age = self.shard_age;
         let (timing, in_flight) = (self.timing.clone(), self.in_flight.clone());
         let (backup_store, has_jobs) = (self.backup_store.clone(), self.has_jobs);
+        let backup_keys = self.backup_keys.as_mut().map(|it| it.of(id));
+        let accept_plain_until = self
+            .backup_keys
+            .as_ref()
+            .and_then(KeyFiles::accept_plain_until);
         let has_only_copy = self.fewest_replicas == Some(1);
         let (split_bytes, functions) = (self.split_bytes, self.functions.clone());
         let collector = self.collector.clone();
@@ -332,6 +342,8 @@ impl Cluster {
             options.timing = timing;
             options.split_bytes = split_bytes;
             options.backup_store = backup_store.map(|store| store as _);
+            options.backup_keys = backup_keys.unwrap_or_default();
+            options.accept_plain_until = accept_plain_until;
             options.functions = functions.map(|it| it as _).or(collector.map(|it| it as _));
             options.environment = environment;
             options.fresh_index_reads = true;

@@ -203,6 +203,10 @@ kinds! {
     LateBackupStore = "backup store writes late",
     /// All requests to the backup store fail.
     AbsentBackupStore = "backup store away",
+    /// An operator appends a backup key to the routers' files, one after the other.
+    NewBackupKey = "new backup key",
+    /// One router or all have old backup keys, only the newest, a foreign one, or none.
+    WrongBackupKeys = "wrong backup keys",
     /// The record of a table with archives is restored from some seconds ago.
     RestoreArchives = "old archives restored",
     /// Two nodes are down, and an operator recovers a shard with archives from the third. At most

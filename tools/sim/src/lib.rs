@@ -21,6 +21,7 @@
 //! | disks that lose and tear unsynced data | `storage::disk::SimDisk`, `storage::state::MemoryStore` |
 //! | a ZooKeeper that lags, loses requests and applies writes late | `coordination::simulated` |
 //! | a backup store that is slow, fails and lands writes late | [`backup_store`] |
+//! | the routers' files of backup keys | [`backup_keys`] |
 //! | functions of triggers that fail and hang | [`functions`] |
 //! | the whole cluster | [`cluster`] |
 //! | faults and their timing | [`nemesis`], [`scenario`] |
@@ -53,6 +54,7 @@
 
 mod addresses;
 pub mod archives;
+pub mod backup_keys;
 pub mod backup_store;
 pub mod cluster;
 pub mod disks;

@@ -3,6 +3,7 @@
 //! Faults begin at random moments, about one per second. They overlap and end by themselves. All
 //! nodes may be down at once, but no disk loses synced data.
 
+mod backup_keys;
 mod begin;
 mod behind;
 mod coordinators;
@@ -80,6 +81,7 @@ enum Undo {
     Servers,
     Requests,
     BackupStore,
+    BackupKeys(HostId),
 }
 
 impl Nemesis {

@@ -18,6 +18,7 @@ use datanode::ReadMode;
 use model::limits;
 
 pub use self::drills::Drill;
+use crate::backup_keys::Beginning;
 use crate::fault::Kind;
 use crate::network::Regions;
 use crate::workload::{Churn, Transactions, WorkTable, Workload};
@@ -51,6 +52,8 @@ pub struct Scenario {
     pub group_log_bytes: u64,
     /// The space for the change logs of a node, in bytes. `None`: more than a run can use.
     pub change_log_bytes: Option<u64>,
+    /// `None`: the routers never get backup keys.
+    pub backup_keys: Option<Beginning>,
     /// The interval at which the state store is made durable, in milliseconds.
     pub persist_millis: u64,
     /// The time after which routers recover a transaction that another router has not finished, in
@@ -153,6 +156,8 @@ pub fn all() -> Vec<Scenario> {
         backups::hand_overs(),
         backups::old_archives(),
         backups::recovered_archives(),
+        backups::backup_keys(),
+        backups::backup_keys_splits(),
         splits::splits(),
         splits::split_races(),
         splits::calm_splits(),
@@ -255,6 +260,7 @@ fn base(name: &'static str, about: &'static str) -> Scenario {
         longer: 1,
         group_log_bytes: 96 << 10,
         change_log_bytes: None,
+        backup_keys: None,
         persist_millis: 1_000,
         recovery_millis: None,
         replace_millis: None,
@@ -293,6 +299,8 @@ fn everything() -> Scenario {
         | Kind::FlakyBackupStore
         | Kind::LateBackupStore
         | Kind::AbsentBackupStore
+        | Kind::NewBackupKey
+        | Kind::WrongBackupKeys
         | Kind::DelayPhases
         | Kind::RestoreArchives
         | Kind::RecoverShard

@@ -7,13 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use backup::{Ending, Folder, Repository, Target, Timeline};
+use backup::{Encryption, Ending, Folder, Repository, Target, Timeline};
 use environment::Offload;
 use locks::Mutex;
 use model::{ArchiveId, IndexWrite, LoadFrom, Timestamp};
 
 use super::journal::{Items, Place, SharedJournal, name};
-use super::{CUT, KEEPS_WRITES, RECOVERY_DAYS, RESTORABLE, Twin, Violation};
+use super::{CUT, FREES_OLD_KEYS, KEEPS_WRITES, RECOVERY_DAYS, RESTORABLE, Twin, Violation, keys};
+use crate::backup_keys::{Beginning, MOST_KEYS, key_file};
 use crate::backup_store::SimulatedStore;
 use crate::rng::Rng;
 use crate::true_time::TrueTime;
@@ -51,6 +52,8 @@ pub struct Auditor {
     time: TrueTime,
     /// The unit of recovery periods.
     day: Duration,
+    /// `None` unless the scenario has backup keys.
+    beginning: Option<Beginning>,
     rng: Rng,
     /// The times of the backups on demand that were restored.
     complete: BTreeMap<ArchiveId, Timestamp>,
@@ -104,15 +107,22 @@ impl Auditor {
         journal: SharedJournal,
         time: TrueTime,
         day: Duration,
+        beginning: Option<Beginning>,
         rng: Rng,
     ) -> Self {
+        let repository = Repository::new(store.files(), Offload::Inline, Duration::from_secs(1));
+        let all_keys = Encryption {
+            keys: key_file(0..MOST_KEYS),
+            ..Encryption::default()
+        };
         Self {
             files: store.files(),
-            repository: Repository::new(store.files(), Offload::Inline, Duration::from_secs(1)),
+            repository: repository.with_encryption(all_keys),
             journal,
             calls: Arc::default(),
             time,
             day,
+            beginning,
             rng,
             complete: BTreeMap::new(),
             offered: BTreeMap::new(),
@@ -139,6 +149,9 @@ impl Auditor {
 
     /// Checks what the store offers now, and what has happened since the last audit.
     pub async fn audit(&mut self) -> Result<(), Violation> {
+        if self.beginning == Some(Beginning::Encrypted) {
+            keys::nothing_is_plain(&*self.files).await?;
+        }
         let listed = self.repository.archives(|_, _| true).await;
         let mut ids: BTreeSet<_> = listed.map_err(unreadable)?.into_iter().collect();
         ids.extend(self.offered.keys());
@@ -255,6 +268,8 @@ impl Auditor {
             return Err((RESTORABLE, format!("no copy of {} has {time}", folder.id)));
         };
         self.restore(folder, *copy, time).await?;
+        self.restore_without_old_keys(folder.id, *copy, time)
+            .await?;
         // The manual excepts the first minute of an archive, and the dates of wrong clocks.
         let others = self.offered.iter();
         let others =
@@ -339,6 +354,20 @@ impl Auditor {
         let replayed = backup::replay(folder, copy, time, &mut table).await;
         replayed.map_err(|error| (RESTORABLE, format!("at {time}: {error}")))?;
         self.judge(folder.id, time, table.0)
+    }
+
+    async fn restore_without_old_keys(
+        &mut self,
+        id: ArchiveId,
+        copy: u64,
+        time: Timestamp,
+    ) -> Result<(), Violation> {
+        let Some(reader) = keys::since_copy(&*self.files, id, copy).await else {
+            return Ok(());
+        };
+        let folder = self.repository.clone().with_encryption(reader).folder(id);
+        let restored = self.restore(&folder, copy, time).await;
+        restored.map_err(|(_, detail)| (FREES_OLD_KEYS, format!("from copy {copy:016x}: {detail}")))
     }
 
     fn judge(&mut self, id: ArchiveId, time: Timestamp, items: Items) -> Result<(), Violation> {

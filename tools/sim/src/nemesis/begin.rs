@@ -171,6 +171,8 @@ impl Nemesis {
             | Kind::FlakyBackupStore
             | Kind::LateBackupStore
             | Kind::AbsentBackupStore => self.backup_store(cluster, kind),
+            Kind::NewBackupKey => self.new_backup_key(cluster),
+            Kind::WrongBackupKeys => self.wrong_backup_keys(cluster, at.router),
             Kind::RestoreArchives => cluster.restore_archives(self.rng.between(500, 15_000)),
             Kind::DoomDisk
             | Kind::DiskError

@@ -78,6 +78,11 @@ impl Nemesis {
             Undo::Coordination(host) => cluster.ensemble.cut(u64::from(host.0), false),
             Undo::Servers => cluster.ensemble.outage(false),
             Undo::Requests => cluster.ensemble.set_faults(Faults::default()),
+            Undo::BackupKeys(router) => {
+                if let Some(files) = &mut cluster.backup_keys {
+                    files.correct(router);
+                }
+            }
             Undo::BackupStore => {
                 if let Some(store) = &cluster.backup_store {
                     store.set_faults(StoreFaults::default());

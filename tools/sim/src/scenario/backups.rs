@@ -1,8 +1,9 @@
 //! Scenarios for backups and point-in-time restore.
 
 use super::{Scenario, base, everything, table};
+use crate::backup_keys::Beginning;
 use crate::fault::Kind;
-use crate::workload::{Backups, Focus, Workload};
+use crate::workload::{BANK, Backups, Focus, Splits, Workload};
 
 const OF_THE_STORE: [(Kind, u64); 4] = [
     (Kind::SlowBackupStore, 6),
@@ -171,5 +172,47 @@ pub(super) fn recovered_archives() -> Scenario {
         ],
         seconds: 40,
         ..backups()
+    }
+}
+
+pub(super) fn backup_keys() -> Scenario {
+    let faults = [
+        (Kind::NewBackupKey, 20),
+        (Kind::WrongBackupKeys, 20),
+        (Kind::KillRouter, 3),
+        (Kind::StopRouter, 4),
+        (Kind::PauseRouter, 4),
+        (Kind::CutCoordination, 4),
+        (Kind::FarRouter, 3),
+        (Kind::KillNode, 2),
+        (Kind::ClockSkew, 5),
+    ];
+    Scenario {
+        name: "backup-keys",
+        about: "plain backups get a key and further ones, while routers have wrong, old or no keys",
+        routers: 3,
+        backup_keys: Some(Beginning::Plain),
+        faults: [&faults[..], &OF_THE_STORE].concat(),
+        seconds: 25,
+        ..backups()
+    }
+}
+
+pub(super) fn backup_keys_splits() -> Scenario {
+    let base = backup_keys();
+    Scenario {
+        name: "backup-keys-splits",
+        about: "backups are encrypted from the start, while keys change and shards split",
+        backup_keys: Some(Beginning::Encrypted),
+        workload: Workload {
+            splits: Some(Splits {
+                bytes: 0,
+                tables: &BANK,
+                most_shards: 20,
+                pause_millis: 2_000,
+            }),
+            ..base.workload
+        },
+        ..base
     }
 }
