@@ -2,6 +2,7 @@
 
 mod catalogue;
 mod inherited;
+mod keys;
 mod large;
 mod lost;
 mod retention;

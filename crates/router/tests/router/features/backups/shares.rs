@@ -8,11 +8,11 @@ use model::RouterId;
 use super::*;
 use crate::support::flaky::Flaky;
 
-fn address(router: &Client) -> String {
+pub(super) fn address(router: &Client) -> String {
     router.router.address().to_string()
 }
 
-fn with_store(mut options: router::Options, store: &Arc<Refusing>) -> router::Options {
+pub(super) fn with_store(mut options: router::Options, store: &Arc<Refusing>) -> router::Options {
     options.backup_store = Some(store.clone());
     options.timing.announce_every = Duration::from_millis(20);
     let timing = &mut options.timing.backups;
@@ -27,14 +27,14 @@ impl Things {
         self.router.status().await.unwrap().backups.remove(0)
     }
 
-    async fn until_owner(&self, router: &Client) {
+    pub(super) async fn until_owner(&self, router: &Client) {
         eventually("the router has the table", async || {
             self.row().await.router == address(router)
         })
         .await;
     }
 
-    async fn until_status_shows_the_present(&self) {
+    pub(super) async fn until_status_shows_the_present(&self) {
         let now = now_millis();
         eventually("the status has a later time", async || {
             self.row().await.restorable_millis > now
