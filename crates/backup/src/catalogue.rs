@@ -18,7 +18,7 @@ use model::{ArchiveId, ClusterId, TableId, TableName};
 use serde::{Deserialize, Serialize};
 
 use crate::encryption::Trust;
-use crate::{Definition, Error, IDLE_MILLIS, Info, Keyed, Repository, checksum, stamps};
+use crate::{Definition, Error, IDLE_MILLIS, Info, KeyId, Keyed, Repository, checksum, stamps};
 
 /// The file's checksum is within so many bytes from its start.
 const TAG_BYTES: u64 = 128;
@@ -311,7 +311,7 @@ impl Repository {
         let Some(found) = self.unverified_catalogue(cluster).await? else {
             return Ok(None);
         };
-        self.admit_catalogue(cluster, &found)?;
+        self.admit_catalogue(cluster, found.key)?;
         Ok(Some(found.content))
     }
 
@@ -330,9 +330,9 @@ impl Repository {
         read.map(Some)
     }
 
-    /// Fails if such a catalogue is locked for this reader. It must have been read with the same keys.
-    pub fn admit_catalogue<T>(&self, cluster: ClusterId, found: &Keyed<T>) -> Result<(), Error> {
-        self.reading_key(&path(cluster), found.key).map(drop)
+    /// Fails if one with this key is locked for this reader. It must have been read with the same keys.
+    pub fn admit_catalogue(&self, cluster: ClusterId, key: Option<KeyId>) -> Result<(), Error> {
+        self.reading_key(&path(cluster), key).map(drop)
     }
 
     /// A few bytes that change whenever the catalogue does.

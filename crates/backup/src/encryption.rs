@@ -191,8 +191,8 @@ impl Folder {
 pub(crate) fn not_accepted(path: &str, millis: u64) -> Error {
     let line = accepting_line(millis.saturating_add(1));
     let problem = format!(
-        "is not encrypted, so it may be forged: if you trust it, add `{line}` to the section [backup], \
-         or give that time to --backup-accept-plain-until"
+        "is not encrypted, so it may be forged: if you trust it, add `{line}` to the section [backup] \
+         (or --backup-accept-plain-until). `minidynamo backup key list` prints the time for all plain files"
     );
     Error::locked(path, problem)
 }

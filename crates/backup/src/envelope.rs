@@ -170,13 +170,17 @@ impl Repository {
         file.map(|it| self.unseal(path, &it)).transpose()
     }
 
-    /// A cache that is missing, damaged or locked counts as empty.
+    /// A cache that is missing, damaged or locked counts as empty. So does a plain one, if its
+    /// entries would get a signature.
     pub(crate) async fn read_cache<T: DeserializeOwned + Default>(
         &self,
         path: &str,
     ) -> Result<T, Error> {
         match self.read_keyed(path).await {
             Err(error) if error.is_about_file() => Ok(T::default()),
+            Ok(Some(Keyed { key: None, .. })) if self.encryption.active().is_some() => {
+                Ok(T::default())
+            }
             read => Ok(read?.map(|it| it.content).unwrap_or_default()),
         }
     }

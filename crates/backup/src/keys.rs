@@ -127,6 +127,7 @@ pub struct KeyFile(Arc<[BackupKey]>);
 impl KeyFile {
     /// Skips empty lines, and comments after `#`. The error has nothing of the text.
     pub fn parse(text: &str) -> Result<Self, String> {
+        let text = text.replace("\r\n", "\n").replace('\r', "\n");
         let mut keys = Vec::new();
         for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines()) {
             let line = line.split('#').next().unwrap_or_default().trim();
@@ -172,6 +173,12 @@ impl FromIterator<BackupKey> for KeyFile {
     }
 }
 
+/// Whether a text has as many hexadecimal digits in a row as a secret.
+pub fn may_have_secret(text: &str) -> bool {
+    let mut runs = text.split(|it: char| !it.is_ascii_hexdigit());
+    runs.any(|it| it.len() >= 2 * SECRET_BYTES)
+}
+
 /// They come from the kernel, because the clones of a virtual machine share a process's generator.
 pub(crate) fn random_bytes<const N: usize>() -> Result<[u8; N], String> {
     let mut bytes = [0; N];
@@ -205,6 +212,7 @@ mod tests {
         let [first, second] = keys.each_ref().map(BackupKey::secret_line);
         for text in [
             format!("{first}\n{second}\n"),
+            format!("# keys\r{first}\r{second}"),
             format!("\u{feff}# keys\r\n\r\n  {first} # old\r\n{second}"),
             format!("{first}\n{second}")
                 .replace(' ', " \t")
@@ -233,6 +241,7 @@ mod tests {
             let error = KeyFile::parse(&text).unwrap_err();
             assert!(error.contains(said) && !error.contains("abab"), "{error}");
         }
+        assert!(may_have_secret(&line) && !may_have_secret(&line[..80]));
         let shown = format!("{:?}", KeyFile::parse(&line).unwrap());
         assert_eq!(shown, format!("KeyFile([BackupKey({})])", key.id()));
     }

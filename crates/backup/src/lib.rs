@@ -88,7 +88,7 @@ pub use encryption::{Encryption, PlainFiles, Writing, accepting_line};
 pub use envelope::Keyed;
 pub use expiry::expired;
 pub use folder::Folder;
-pub use keys::{BackupKey, KeyFile, KeyId, MAX_KEYS};
+pub use keys::{BackupKey, KeyFile, KeyId, MAX_KEYS, may_have_secret};
 pub use lines::ChangeLine;
 pub use memory::MemoryStore;
 pub use packed::{FileName, Packed, path_in_store};

@@ -23,7 +23,7 @@ use watchdog::tasks::spawn_owned;
 use crate::folder::{INFO, MANIFEST, MISSING};
 use crate::lineage::Lineage;
 use crate::{
-    ChangeFiles, ChangeLine, Error, FileName, Folder, Header, MOST_LAG, Manifest, Positions,
+    ChangeFiles, ChangeLine, Error, FileName, Folder, Header, KeyId, MOST_LAG, Manifest, Positions,
     StoreError,
 };
 
@@ -85,7 +85,7 @@ pub async fn replay<T: Target>(
     let manifest = folder.manifest(copy).await?;
     // The caller may have chosen the copy and the time from forged files.
     let serves_time = match info.time {
-        Some(own) => own == time && is_for(manifest.backup_time, time),
+        Some(own) => own == time && manifest.backup_time.is_none_or(|it| it == time),
         None => manifest.highest <= time,
     };
     if !serves_time && !mutant!(RestoreTrustsChoice) {
@@ -105,9 +105,9 @@ pub async fn replay<T: Target>(
     }
 }
 
-/// Whether a file with this [`Header::backup_time`] belongs to a backup of this time.
-pub(crate) fn is_for(recorded: Option<Timestamp>, time: Timestamp) -> bool {
-    recorded.is_none_or(|it| it == time)
+/// Whether a change file with this key belongs to a backup of this time.
+pub(crate) fn is_for(header: &Header, key: Option<KeyId>, time: Timestamp) -> bool {
+    key.is_none() || header.backup_time == Some(time)
 }
 
 /// Files may overlap. That does no harm: the earliest change of each key still comes last.
@@ -122,11 +122,12 @@ async fn undo<T: Target>(
     if !mutant!(UndoForwards) {
         names.reverse();
     }
-    let reads = stream::iter(names).map(|name| begin_read(folder, name));
+    let reads =
+        stream::iter(names).map(|name| async { (name.key, begin_read(folder, name).await) });
     let (mut files, mut last) = (reads.buffered(READ_AHEAD).boxed(), 0);
-    while let Some(file) = files.next().await {
+    while let Some((key, file)) = files.next().await {
         let (header, mut changes) = file?;
-        if !is_for(header.backup_time, time) {
+        if !is_for(&header, key, time) {
             return Err(Error::damaged(folder.path(INFO), OTHER_TIME).into());
         }
         changes.retain(|change| change.timestamp > time);

@@ -108,20 +108,18 @@ pub async fn verify(
                 progress(&found);
             }
         }
-        let mut times = vec![manifest.backup_time];
+        let time = info.time.unwrap_or_default();
+        let mut has_one_time = manifest.backup_time.is_none_or(|it| it == time);
         for name in &manifest.changes {
-            let read = async { folder.read_changes(&folder.in_manifest(name)?).await };
-            times.extend(
-                found
-                    .note(read.await)?
-                    .map(|(header, _)| header.backup_time),
-            );
+            let read = async {
+                let name = folder.in_manifest(name)?;
+                let (header, _) = folder.read_changes(&name).await?;
+                Ok(is_for(&header, name.key, time))
+            };
+            has_one_time &= found.note(read.await)? != Some(false);
             progress(&found);
         }
-        if info
-            .time
-            .is_some_and(|time| !times.iter().all(|it| is_for(*it, time)))
-        {
+        if !has_one_time {
             found
                 .damage
                 .push(Error::damaged(folder.path(INFO), OTHER_TIME));

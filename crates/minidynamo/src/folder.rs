@@ -74,6 +74,11 @@ pub(crate) fn key_files(path: &Path) -> Result<KeyFiles, Failure> {
 
 /// The keys for backups. An empty file is refused, or a lost content would look like a choice.
 pub(crate) fn backup_keys(path: &Path) -> Result<KeyFile, Failure> {
+    if !path.exists() && ::backup::may_have_secret(&path.to_string_lossy()) {
+        return Err(Failure::usage(
+            "--backup-keys names no file, and looks like a key: give the path of the file",
+        ));
+    }
     let text = read_named(path).map_err(Failure::usage)?;
     let keys = KeyFile::parse(&text).map_err(|why| invalid(path, why))?;
     if keys.is_empty() {

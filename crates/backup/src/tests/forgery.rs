@@ -121,7 +121,13 @@ async fn a_restore_checks_the_copy_that_was_chosen_for_it() {
 
 #[tokio::test]
 async fn all_files_of_a_backup_must_agree_on_its_time() {
-    for (asked, of_changes, of_copy) in [(10, 10, 10), (20, 10, 10), (10, 20, 10), (10, 10, 5)] {
+    for (asked, of_changes, of_copy) in [
+        (10, Some(10), 10),
+        (20, Some(10), 10),
+        (10, Some(20), 10),
+        (10, None, 10),
+        (10, Some(10), 5),
+    ] {
         let archive = Archive::new(Some(10)).await.with_keys(KEYS, None);
         let folder = &archive.folder;
         archive.sign_info().await;
@@ -131,7 +137,7 @@ async fn all_files_of_a_backup_must_agree_on_its_time() {
             after: Positions::new(),
             resolved: None,
             origin: None,
-            backup_time: Some(Timestamp::from_millis(of_changes)),
+            backup_time: of_changes.map(Timestamp::from_millis),
         };
         let name = folder.write_changes(1, header, Vec::new()).await.unwrap();
         archive.copy(30, (0, 0), "a=1", &[name.to_string()]).await;
@@ -139,7 +145,7 @@ async fn all_files_of_a_backup_must_agree_on_its_time() {
         manifest.backup_time = Some(Timestamp::from_millis(of_copy));
         folder.write_manifest(30, &manifest).await.unwrap();
 
-        let is_sound = of_changes == 10 && of_copy == 10;
+        let is_sound = of_changes == Some(10) && of_copy == 10;
         assert_eq!(
             verify(folder, |_| {}).await.unwrap().damage.is_empty(),
             is_sound

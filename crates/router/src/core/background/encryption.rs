@@ -162,6 +162,15 @@ pub(crate) fn describe(admin: &Admin) -> BackupEncryption {
     }
 }
 
+/// A notice if restores to the present time take plain files, although a key is active.
+pub(crate) fn accepts_forgeries(admin: &Admin) -> Option<String> {
+    admin.shared.key.record()?.active()?;
+    let until = admin.options.accept_plain_until?;
+    (until > admin.now_millis()).then(|| {
+        "--backup-accept-plain-until is in the future, so new backups can be forged: take the time from `minidynamo backup key list`.".to_owned()
+    })
+}
+
 impl BackupEncryption {
     pub(crate) fn notice(&self) -> Option<String> {
         let what = match self.state {

@@ -89,7 +89,7 @@ impl KeyRecord {
         }
         if let Some(other) = holders.iter().find(|it| it.keys.last() != Some(&key)) {
             return Err(format!(
-                "key {key} is not the last key of router {}: give all routers the same file with --backup-keys",
+                "key {key} is not the last key of router {}, or that router has none: give all routers the same file with --backup-keys",
                 other.address
             ));
         }

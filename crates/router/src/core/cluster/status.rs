@@ -128,6 +128,7 @@ pub(crate) async fn status(
     notices.extend(maintenance.iter().map(|it| maintenance::describe(it) + "."));
     notices.extend(links::notices(&placed));
     notices.extend(backup_stores(&cluster));
+    notices.extend(encryption::accepts_forgeries(admin));
     let backup_encryption = backup_encryption(admin);
     notices.extend(
         backup_encryption

@@ -5,7 +5,7 @@
 
 use std::convert::Infallible;
 
-use backup::{Encryption, Writing};
+use backup::{Encryption, KeyId, Writing};
 use coordination::records::{decode_body, encode_body};
 use coordination::tree::Node;
 use coordination::{Coordination, CreateMode};
@@ -112,6 +112,16 @@ pub(super) async fn prepare_archive(admin: &Admin) -> Result<(), Error> {
     match &repository(admin)?.encryption().writing {
         Writing::Refused(why) => Err(Error::Delayed(why.clone())),
         Writing::Plain | Writing::With(_) => Ok(()),
+    }
+}
+
+/// Fails if one of the cluster's files has this key, although ZooKeeper knows of none.
+pub(super) fn check_not_lost(used: &Encryption, of_file: Option<KeyId>) -> Result<(), Error> {
+    match of_file.filter(|_| used.generation.is_none()) {
+        Some(key) => Err(Error::Delayed(format!(
+            "the cluster's backups have key {key}, but no key is active: give all routers the same file with --backup-keys"
+        ))),
+        None => Ok(()),
     }
 }
 

@@ -75,7 +75,7 @@ pub(super) async fn stored(
     let Some(found) = unverified(admin, repository, cluster).await? else {
         return Ok(None);
     };
-    repository.admit_catalogue(cluster, &found)?;
+    repository.admit_catalogue(cluster, found.key)?;
     Ok(Some(found.content))
 }
 
@@ -93,16 +93,20 @@ pub(super) async fn readable(
 
 /// Whether the store has a catalogue that ZooKeeper does not know. Then ZooKeeper has lost data, or
 /// this cluster is a copy of the one that wrote it.
+///
+/// Each new archive asks this. It fails if the archive would be plain although the catalogue has a key.
 pub(super) async fn is_unknown(admin: &Admin) -> Result<bool, Error> {
-    let stored = match unverified(admin, &repository(admin)?, own_cluster(admin)?).await {
-        Ok(Some(found)) => found.content,
+    let repository = repository(admin)?;
+    let stored = match unverified(admin, &repository, own_cluster(admin)?).await {
+        Ok(Some(found)) => found,
         Ok(None) => return Ok(false),
         Err(error) if error.is_about_file() => return Ok(error.is_locked()),
         Err(error) => return Err(error.into()),
     };
+    active_key::check_not_lost(repository.encryption(), stored.key)?;
     let session = admin.sessions.connected()?;
     let own = OwnIds::read(&*session.store).await?;
-    Ok(!own.has(&stored))
+    Ok(!own.has(&stored.content))
 }
 
 /// Runs until it is dropped.
@@ -349,15 +353,11 @@ fn check_origin(
     own: &OwnIds,
 ) -> Result<(), Error> {
     let encryption = repository.encryption();
-    if let Some(key) = found.key.filter(|_| encryption.generation.is_none()) {
-        return Err(Error::Delayed(format!(
-            "it is signed with key {key}, but no key is active: give all routers the same file with --backup-keys"
-        )));
-    }
+    active_key::check_not_lost(encryption, found.key)?;
     if found.key == encryption.active() || (own.has(&found.content) && found.content.matches_id()) {
         return Ok(());
     }
-    repository.admit_catalogue(cluster, found)?;
+    repository.admit_catalogue(cluster, found.key)?;
     if found.key.is_none() && !mutant!(ForgedCatalogueSigned) {
         return Err(Error::Delayed(format!(
             "{} is not signed, and ZooKeeper does not know it: remove that file. If you trust it, turn \

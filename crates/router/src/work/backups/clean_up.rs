@@ -38,6 +38,8 @@ pub(crate) async fn run(admin: &Admin) {
     // The first pause is short, because routers may restart more often than they collect.
     let mut collects_at = Instant::now() + timing.round_every;
     let (mut kept, mut reporters) = (Failures::new(), Vec::new());
+    // Other keys may unlock the files that have stayed.
+    let mut keys = admin.options.backup_keys.changes();
     loop {
         let every = share::policy(admin)
             .every_millis
@@ -46,6 +48,7 @@ pub(crate) async fn run(admin: &Admin) {
         tokio::select! {
             biased;
             () = admin.shared.clean_up_due.notified() => collects_at = Instant::now(),
+            Ok(()) = keys.changed() => collects_at = Instant::now(),
             () = sleep(pause) => {}
         }
         let collects = Instant::now() >= collects_at;

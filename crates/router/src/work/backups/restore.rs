@@ -1,6 +1,8 @@
 //! Begins a restore: chooses an archive, a copy and a time, and creates a table with the mark
 //! `loading`. The table's router then [fills](super::load) it.
 
+mod authentic;
+
 use std::ops::RangeInclusive;
 
 use ::dynamodb::backup::meant_millis;
@@ -15,6 +17,7 @@ use model::{
 };
 use tokio::time::{Instant, timeout_at};
 
+use self::authentic::authenticate;
 use super::catalog::{Backup, State};
 use super::round::Writer;
 use super::{
@@ -95,7 +98,7 @@ pub(crate) async fn of_backup(
             let timeline = super::timeline(admin, &folder, at).await?;
             let table = history.table.clone();
             let point = in_timeline(admin, &folder, &timeline, &history.window, at, table)?;
-            authenticate(admin, &folder, point).await
+            authenticate(admin, &folder, point, at, Some(&backup.info)).await
         }
         (State::Available { .. }, Some(time)) if at.is_none() => {
             let copies = folder.copies().await?;
@@ -111,40 +114,12 @@ pub(crate) async fn of_backup(
                 bytes: manifest.bytes,
                 source_nodes: None,
             };
-            authenticate(admin, &folder, point).await
+            authenticate(admin, &folder, point, at, Some(&backup.info)).await
         }
         (State::Available { .. }, _) => Err(Error::InvalidTime(
             "a backup on demand has only one time".to_owned(),
         )),
     }
-}
-
-/// A point is chosen among all files. If its time allows no plain ones, this takes its copy and its
-/// table from the others, or refuses it.
-async fn authenticate(admin: &Admin, folder: &Folder, point: Point) -> Result<Point, Error> {
-    let millis = point.time.millis();
-    let folder = folder.for_restore(millis);
-    let info = folder.required_info().await?;
-    if folder.takes_plain() {
-        return Ok(point);
-    }
-    let mut timeline = super::timeline(admin, &folder, Some(millis)).await?;
-    let latest_copy = info.time.map_or(point.time, |_| Timestamp(u64::MAX));
-    let lacks_changes = info.time.is_none() && timeline.resolved() < Some(point.time);
-    if let Some(error) = timeline.unreadable.take().filter(|_| lacks_changes) {
-        return Err(error.into());
-    }
-    let Some((copy, manifest)) = timeline.copies.serving(latest_copy) else {
-        return Err(folder.lacks_copy(&timeline.copies).into());
-    };
-    let newest = timeline.newest.filter(|_| info.time.is_none());
-    Ok(Point {
-        copy: *copy,
-        table: newest.map_or(info.table, |it| it.table),
-        items: manifest.items,
-        bytes: manifest.bytes,
-        ..point
-    })
 }
 
 /// A table at the end of the millisecond `at`, or with all writes that were confirmed before the
@@ -257,7 +232,7 @@ async fn of_table(
     let point = in_timeline(admin, &folder, &timeline, &window, at, table.clone())?;
     Ok(Point {
         table,
-        ..authenticate(admin, &folder, point).await?
+        ..authenticate(admin, &folder, point, at, None).await?
     })
 }
 

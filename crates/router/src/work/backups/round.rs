@@ -147,7 +147,10 @@ impl<'a> Writer<'a> {
         if !mutant!(RoundWithOldKey) {
             active_key::confirm(admin, self.folder.encryption()).await?;
         }
-        let first = first_sources(&info.content, &answers)?;
+        let mut first = first_sources(&info.content, &answers)?;
+        if info.key != self.folder.encryption().active() {
+            first.retain(|source, _| !keys::may_have_to_enter(*source, &answers));
+        }
         self.follow_store(&answers).await?;
         let info = self.with_active_key(info).await?;
         self.backup_time = info

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use ::dynamodb::Region;
 use ::dynamodb::backup::survey::{Cluster, Page, Request, Standing, Table};
 use backup::catalogue::{Author, Catalogue};
-use backup::{Info, Repository};
+use backup::{Info, Keyed, Repository};
 use futures::future::try_join_all;
 use model::{ArchiveId, ClusterId, CollectTree as _, TableId, TableState};
 use tokio::time::Instant;
@@ -29,6 +29,7 @@ struct Survey<'a> {
     request: Request,
     backup_name: Option<&'a str>,
     catalogue: Option<Arc<Catalogue>>,
+    has_plain_catalogue: bool,
 }
 
 /// What a table's folder offers.
@@ -59,7 +60,8 @@ pub(crate) async fn page(
         repository,
         request,
         backup_name,
-        catalogue,
+        has_plain_catalogue: catalogue.as_ref().is_some_and(|it| it.key.is_none()),
+        catalogue: catalogue.map(|it| it.content),
     };
     let mut page = Page {
         cluster: None,
@@ -74,6 +76,7 @@ pub(crate) async fn page(
     for some in survey.remaining_tables().await?.chunks(AT_ONCE) {
         let tables = try_join_all(some.iter().map(|id| survey.table(*id))).await?;
         for table in tables.into_iter().flatten() {
+            survey.admit_catalogue_for(&table)?;
             entries += table.backups.len() + table.triggers.len();
             page.tables.push(table);
         }
@@ -90,16 +93,37 @@ async fn catalogue(
     admin: &Admin,
     repository: &Repository,
     cluster: ClusterId,
-) -> Result<Option<Arc<Catalogue>>, backup::Error> {
+) -> Result<Option<Keyed<Arc<Catalogue>>>, backup::Error> {
     let Some(found) = cataloguer::unverified(admin, repository, cluster).await? else {
         return Ok(None);
     };
     let reader = repository.for_restore(cluster, found.content.written_millis);
-    reader.admit_catalogue(cluster, &found)?;
-    Ok(Some(found.content))
+    reader.admit_catalogue(cluster, found.key)?;
+    Ok(Some(found))
 }
 
 impl Survey<'_> {
+    /// A plain catalogue can claim any time. So it must also be accepted for the state of each table
+    /// to which it gives a name and triggers.
+    fn admit_catalogue_for(&self, table: &Table<Backup>) -> Result<(), backup::Error> {
+        let stored = table.backups.iter().map(|it| match &it.state {
+            State::Continuous(history) => *history.window.end(),
+            _ => it.id.number,
+        });
+        let present = (table.standing == Standing::Exists).then(|| self.admin.now_millis());
+        let Some(millis) = stored
+            .chain(present)
+            .max()
+            .filter(|_| self.has_plain_catalogue)
+        else {
+            return Ok(());
+        };
+        let cluster = self.request.cluster;
+        self.repository
+            .for_restore(cluster, millis)
+            .admit_catalogue(cluster, None)
+    }
+
     async fn cluster(&self, damage: Option<String>) -> Result<Cluster, Error> {
         let mut cluster = Cluster {
             damage,

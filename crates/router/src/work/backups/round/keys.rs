@@ -10,8 +10,14 @@
 use backup::{Definition, Header, Info, KeyId, Keyed};
 
 use super::{Answers, Error, Writer};
-use crate::core::background::shards;
-use crate::work::backups::record;
+use crate::core::background::{changes, shards};
+use crate::work::backups::{active_key, record};
+
+/// Whether a source may come from a split during the archive, whatever `archive.json` claims.
+pub(super) fn may_have_to_enter(source: u32, answers: &Answers) -> bool {
+    changes::predecessor(source)
+        .is_some_and(|it| answers.lack.is_some() || answers.bounds.contains_key(&it))
+}
 
 impl Writer<'_> {
     /// Reads `archive.json`. A history goes on without a former key of this cluster. Any other unknown
@@ -31,13 +37,7 @@ impl Writer<'_> {
                  If the file is lost, run `minidynamo backup enable` again"
             ))
         })?;
-        if let Some(key) = info.key
-            && self.folder.encryption().generation.is_none()
-        {
-            return Err(Error::Delayed(format!(
-                "it is encrypted with key {key}, but no key is active: give all routers the same file with --backup-keys"
-            )));
-        }
+        active_key::check_not_lost(self.folder.encryption(), info.key)?;
         Ok(info)
     }
 
@@ -53,8 +53,15 @@ impl Writer<'_> {
     /// demand stays, because only this file has the backup's time.
     pub(super) async fn with_active_key(&self, found: Keyed<Info>) -> Result<Info, Error> {
         let id = self.folder.id;
-        if found.key == self.folder.encryption().active() || !record::is_continuous(id.number) {
+        if found.key == self.folder.encryption().active() {
             return Ok(found.content);
+        }
+        if !record::is_continuous(id.number) {
+            let changed =
+                || Error::Delayed(format!("{id}/archive.json was changed: delete this backup"));
+            return Some(found.content)
+                .filter(|it| it.time.is_some())
+                .ok_or_else(changed);
         }
         let info = Info {
             table: Definition::of(&shards::current(self.admin, id.table)?.value),

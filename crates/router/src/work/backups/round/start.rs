@@ -67,7 +67,8 @@ impl Writer<'_> {
     async fn find_stored(&mut self, answers: &Answers) -> Result<(ChangeFiles, Duration), Error> {
         let copies = self.folder.copies_for(Timestamp::ZERO).await?;
         let began = Instant::now();
-        let mut files = self.folder.newest_changes(copies.first_change()).await?;
+        let first_needed = copies.first_change();
+        let mut files = self.folder.newest_changes(first_needed).await?;
         let (fresh, last) = ((files.clone(), began.elapsed()), files.newest_number());
         let timeline = Timeline::with_files(&self.folder, copies, files.clone()).await?;
         // The number must be known before the positions, in case this future is dropped.
@@ -80,7 +81,8 @@ impl Writer<'_> {
         while let Some((name, _)) = files.next_down_to(last.saturating_sub(MOST_LAG)).await? {
             match self.folder.read_header(&name).await {
                 Ok(header) => self.learn(&header, name.key),
-                Err(error) if error.is_locked() => has_locked = true,
+                // One from before the newest copy can't explain a lack after it.
+                Err(error) if error.is_locked() => has_locked |= name.number >= first_needed,
                 Err(error) if error.is_damage() => damage = Some(error),
                 Err(error) => return Err(error.into()),
             }
