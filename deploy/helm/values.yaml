@@ -89,6 +89,9 @@ backups:
   claim: ""
   # A Secret with variables for S3, such as AWS_ACCESS_KEY_ID.
   secret: ""
+  # A Secret with the file `backup.keys` of `minidynamo backup key create`. It turns the encryption of backups on.
+  # To restore older backups then, set `backup-accept-plain-until` in server.settings.
+  keysSecret: ""
   # When to back up all tables, in UTC, like "0 3 * * 0". Backups stay until you delete them.
   schedule: ""
 

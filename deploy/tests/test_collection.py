@@ -1,5 +1,6 @@
 """The decisions of the Ansible collection, without Ansible or machines."""
 
+import json
 import shutil
 import sys
 import tomllib
@@ -11,6 +12,7 @@ import pytest
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "ansible"))
 from plugins.filter.files import quote_variable, to_toml
+from plugins.module_utils import backup_keys
 from plugins.module_utils.common import RELEASE, Refusal, can_go_back, key_digests, release_of, write
 from plugins.module_utils.store import check_kept, store_in
 from plugins.module_utils.system import parse_variables
@@ -68,6 +70,8 @@ def cluster(*changed):
         ([member(1, state="dead")], "move its minidynamo_zookeeper_id"),
         ([member(1, settings={"server": {"zookeeper": "x"}})], "the collection sets server.zookeeper"),
         ([member(1, settings={"dev": {"data_mount": "/data"}})], "would ignore"),
+        ([member(1, settings={"backup": {"keys": "/a"}})], "the collection sets backup.keys"),
+        ([member(1, environment={"MINIDYNAMO_BACKUP_KEYS": "/a"})], "the collection sets MINIDYNAMO_BACKUP_KEYS"),
         ([member(1, {"missing_mount": "/data"})], "not mounted"),
         ([member(1, {"data_elsewhere": "/data"})], "has its data in /data"),
         ([member(1, {"version": "0.3.0"})], "unsupported 0.3.0"),
@@ -302,6 +306,82 @@ def test_an_old_folder_or_an_old_file_of_keys_is_refused(tmp_path):
         with pytest.raises(Refusal, match=cause):
             folder.check(machine, overwrite=False)
     old.check(machine, overwrite=True)
+
+
+BACKUP_SECRET = "5" * 64
+
+
+def key_file(letters: str) -> str:
+    """Each letter is a backup key."""
+    return "".join(f"{letter * 16} {BACKUP_SECRET}\n" for letter in letters)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "fault", "cause"),
+    [
+        ("", "a", "no list", None),
+        ("abc", "abcd", "no list", None),
+        ("abc", "bc", "", None),
+        ("fbc", "bc", "", None),
+        ("abc", "c", "", "drop backup key b+ .needed.:"),
+        ("abc", "abd", "", "c+ .active"),
+        ("abc", "", "", "b+ .needed., c+ .active"),
+        ("bcd", "bc", "", "d+ .next"),
+        ("ebc", "bc", "", "e+ .unknown"),
+        ("abc", "bc", "no list", "can't tell.*no list"),
+        ("abc", "bc", "wrong store", "can't tell.*wrong store"),
+        ("fbc", "bc", "no record", "can't tell.*no record"),
+    ],
+)
+def test_a_backup_key_goes_only_if_the_cluster_confirms_that_it_is_unused(
+    tmp_path: Path, old: str, new: str, fault: str, cause: str | None
+) -> None:
+    def ask(command: str, *_words: str) -> str:
+        if command == "status":
+            router = {"address": "a", "backup_store_trouble": fault if fault == "wrong store" else ""}
+            return json.dumps({"routers": [router]})
+        if fault == "no list":
+            raise Refusal(fault)
+        states = {"a": "unused", "b": "needed", "c": "active", "d": "next", "e": "unknown"}
+        keys = [{"id": letter * 16, "state": state} for letter, state in states.items()]
+        return json.dumps({"state": "unknown" if fault == "no record" else "on", "trouble": fault, "keys": keys})
+
+    write(tmp_path / "keys", key_file(old))
+    with pytest.raises(Refusal, match=cause) if cause else nullcontext() as refusal:
+        backup_keys.check_kept(tmp_path / "keys", key_file(new), ask)
+    assert not refusal or BACKUP_SECRET not in str(refusal.value)
+
+
+def test_backup_keys_are_found_as_the_server_finds_them() -> None:
+    text = f"\ufeff{key_file('a')}# {key_file('b')}\n  {'C' * 16}\t{BACKUP_SECRET} # new\r\n{BACKUP_SECRET}\n"
+    assert backup_keys.ids_in(text) == ["a" * 16, "c" * 16]
+    settings = to_toml({"backup": {"keys": "/a"}})
+    assert backup_keys.file_in(settings, "") == Path("/a")
+    assert backup_keys.file_in(settings, "MINIDYNAMO_BACKUP_KEYS=/b") == Path("/b")
+    assert backup_keys.file_in("", "") is None
+
+
+@pytest.mark.parametrize(
+    ("loaded", "encryption", "cause"),
+    [
+        ("bc", {"state": "on", "active_key": "c"}, None),
+        ("bc", {"state": "off"}, None),
+        ("abc", {"state": "on", "active_key": "c"}, "has not read"),
+        ("bc", {"state": "on", "active_key": "b"}, "not active"),
+        ("bc", {"state": "waiting", "trouble": "an old router"}, "an old router"),
+    ],
+)
+def test_a_run_waits_for_the_last_backup_key(loaded: str, encryption: dict[str, str], cause: str | None) -> None:
+    status = {"routers": [{"address": "a", "backup_keys": list(loaded)}], "backup_encryption": encryption}
+    with pytest.raises(Refusal, match=cause) if cause else nullcontext():
+        backup_keys.check_active(status, ["b", "c"])
+
+
+def test_backup_keys_need_a_finished_upgrade(tmp_path: Path) -> None:
+    Folder(tmp_path).check_way_back()
+    write(tmp_path / "cluster/backup.keys", key_file("a"))
+    with pytest.raises(Refusal, match="finish_upgrade"):
+        Folder(tmp_path).check_way_back()
 
 
 def test_settings_and_variables_keep_their_values():

@@ -10,6 +10,15 @@
 {{- fail "server.zone puts all these servers into one zone, so they must join those of other zones: set zookeeper.external to the ensemble that all share" }}
 {{- end }}
 
+{{- if .Values.backups.keysSecret }}
+{{- if not (or .Values.backups.store .Values.backups.claim) }}
+{{- fail "backups.keysSecret needs a backup store: set backups.store or backups.claim" }}
+{{- end }}
+{{- if hasKey .Values.server.env "MINIDYNAMO_COMPATIBLE_WITH" }}
+{{- fail "an earlier release can't read encrypted backups: remove backups.keysSecret, or finish the upgrade by removing MINIDYNAMO_COMPATIBLE_WITH" }}
+{{- end }}
+{{- end }}
+
 {{- with .Values.access }}
 {{- range $file, $content := .files }}
 {{- if and (kindIs "map" $content) (regexMatch `[{,]"(true|false)":` (toJson $content)) }}

@@ -40,6 +40,9 @@ spec:
             {{- else if .Values.backups.store }}
             - {{ include "minidynamo.literal" (print "--backup-store=" .Values.backups.store) }}
             {{- end }}
+            {{- if .Values.backups.keysSecret }}
+            - --backup-keys=/etc/minidynamo-backup/backup.keys
+            {{- end }}
             {{- range $flag, $value := .Values.server.settings }}
             - {{ include "minidynamo.literal" (printf "--%s=%v" $flag $value) }}
             {{- end }}
@@ -98,6 +101,9 @@ spec:
             - {name: data, mountPath: /var/lib/minidynamo}
             # Without subPath, so that new certificates and keys reach a running server.
             - {name: certs, mountPath: /etc/minidynamo, readOnly: true}
+            {{- if .Values.backups.keysSecret }}
+            - {name: minidynamo-backup-keys, mountPath: /etc/minidynamo-backup, readOnly: true}
+            {{- end }}
             {{- if include "minidynamo.needsToken" . }}
             - {name: minidynamo-token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
             {{- end }}
@@ -127,6 +133,14 @@ spec:
               - serviceAccountToken: {path: token}
               - configMap: {name: kube-root-ca.crt}
             defaultMode: 288 # 0440
+        {{- end }}
+        {{- with .Values.backups.keysSecret }}
+        - name: minidynamo-backup-keys
+          secret:
+            secretName: {{ quote . }}
+            defaultMode: 288 # 0440
+            items:
+              - {key: backup.keys, path: backup.keys}
         {{- end }}
         {{- with .Values.backups.claim }}
         - name: backups

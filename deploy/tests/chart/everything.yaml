@@ -34,6 +34,6 @@ server:
   priorityClassName: system-cluster-critical
 service: {type: LoadBalancer, annotations: {example.com/internal: "true"}}
 serviceAccount: {annotations: {example.com/role: backups}}
-backups: {claim: "123", secret: "no", schedule: "*/30 3 * * SUN"}
+backups: {claim: "123", secret: "no", keysSecret: "456", schedule: "*/30 3 * * SUN"}
 zookeeper: {replicas: 5, podAnnotations: {note: "1"}}
 serviceMonitor: {enabled: true, cluster: "1", labels: {release: prometheus}}

@@ -73,6 +73,8 @@ def test_the_versions_are_cargos():
         ("backups.store=file:///backups", "store"),
         ("backups.store=s3://key:secret@bucket", "store"),
         ("backups.store=s3://bucket,backups.claim=share", "claim"),
+        ("backups.claim=share,backups.keysSecret=My_Keys", "keysSecret"),
+        ("server.settings.backup-accept-plain-until=2027-03-01 14:30", "backup-accept-plain-until"),
         ("backups.schedule=@daily", "store"),
         ("backups.claim=share,backups.schedule=nightly", "schedule"),
     ],
@@ -178,6 +180,39 @@ def test_a_platform_may_assign_the_user():
 def test_the_way_back_can_be_kept() -> None:
     pod = server(render("--set=server.env.MINIDYNAMO_COMPATIBLE_WITH=0.5.0"))
     assert {"name": "MINIDYNAMO_COMPATIBLE_WITH", "value": "0.5.0"} in pod["spec"]["containers"][0]["env"]
+
+
+def test_only_servers_get_the_backup_keys_in_a_folder_that_the_kubelet_updates() -> None:
+    objects = render(EVERYTHING)
+    pod = server(objects)["spec"]
+    [container] = pod["containers"]
+    [volume] = [it for it in pod["volumes"] if it.get("secret", {}).get("secretName") == "456"]
+    [mount] = [it for it in container["volumeMounts"] if it["name"] == volume["name"]]
+    [file] = volume["secret"]["items"]
+    assert f"--backup-keys={mount['mountPath']}/{file['path']}" in container["args"]
+    assert "subPath" not in mount
+    assert volume["secret"]["defaultMode"] == 0o440
+    assert json.dumps(list(objects.values())).count('"456"') == 1
+
+
+@pytest.mark.parametrize("secret", ["", None])
+def test_backups_need_no_keys(secret: str | None) -> None:
+    assert "backup-keys" not in json.dumps(server(render(values={"backups": {"claim": "a", "keysSecret": secret}})))
+
+
+@pytest.mark.parametrize(
+    ("setting", "cause"),
+    [("backups.claim=", "needs a backup store"), ("server.env.MINIDYNAMO_COMPATIBLE_WITH=0.5.0", "finish the upgrade")],
+)
+def test_backup_keys_are_refused_where_no_server_would_start(setting: str, cause: str) -> None:
+    with pytest.raises(Refused, match=cause):
+        render("--set", setting, values={"backups": {"claim": "a", "keysSecret": "keys"}})
+
+
+@pytest.mark.parametrize("time", ["2027-03-01T14:30:00.001Z", "2027-03-01 14:30 UTC", "2027-03-01 14:30:00+01:00"])
+def test_plain_backups_are_accepted_until_a_time_with_a_zone(time: str) -> None:
+    pod = server(render(f"--set=server.settings.backup-accept-plain-until={time}"))
+    assert f"--backup-accept-plain-until={time}" in pod["spec"]["containers"][0]["args"]
 
 
 def test_values_stay_text():

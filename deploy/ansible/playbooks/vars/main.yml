@@ -41,3 +41,8 @@ md_settings:
     dynamodb:
       listen: "{{ md_address }}:8000"
     security: *security
+
+# It has this too, if the folder has that file and the server has a backup store.
+md_encryption:
+  backup:
+    keys: /etc/minidynamo/backup.keys

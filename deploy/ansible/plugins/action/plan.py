@@ -137,6 +137,8 @@ def prepare(cluster: Cluster, places: Places, flags: dict[str, bool], check_mode
     folder = Folder(path_of("certs", str(places.default("certs"))))
     owners = Owners(folder.path, places.inventory, cluster.id)
     upgrade = cluster.upgrade(package["version"], flags["finish_upgrade"], flags["unchecked_way_back"])
+    if upgrade["compatible_with"] or not package["is_current"]:
+        folder.check_way_back()
     for host in cluster.answering:
         check_authority(folder, host)
         folder.check(host, flags["overwrite_keys"])
@@ -160,6 +162,7 @@ def prepare(cluster: Cluster, places: Places, flags: dict[str, bool], check_mode
         "has_certificate": not (check_mode and hosts),
         "rejoins": flags["rejoin_zookeeper"],
         "repairs_zookeeper": flags["rejoin_zookeeper"] or (bool(cluster.id) and len(cluster.empty_members) > 1),
+        "has_backup_keys": folder.has_backup_keys(),
         "key_files": folder.wanted(),
         "zookeeper_tls": re.findall(r"(?m)^\w.*", read(folder.cluster / "zoo.cfg")),
     }

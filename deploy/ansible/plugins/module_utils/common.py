@@ -16,6 +16,7 @@ FORMATS: dict[tuple[int, ...], int] = {(0, 4): 4, (0, 5): 5, (0, 6): 6}
 RELEASE = max(FORMATS)
 # From this release on, there are `ok-to-stop`, `--check-config`, `Type=notify`, revocations and checks of content.
 FIRST_WITH_CHECKS = (0, 5)
+BACKUP_KEYS = "backup.keys"
 RECOVERY = "docs/operating/disaster-recovery.md"
 NO_MERGE = "Ansible does not merge dictionaries: that of a host or a group replaces the whole one of `all`."
 

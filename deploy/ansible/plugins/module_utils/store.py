@@ -4,7 +4,7 @@ import re
 import shlex
 from dataclasses import dataclass
 
-from .common import NO_MERGE, Refusal, read, run
+from .common import NO_MERGE, Json, Refusal, read, run
 from .system import NEW_BINARY, SERVER, SETTINGS, STAGED, VARIABLES, parse_settings, parse_variables
 
 BUCKET_VARIABLES = re.compile(r"AWS_\w+|SSL_CERT_\w+|\w+_PROXY", re.IGNORECASE)
@@ -32,6 +32,12 @@ def check_kept(old: Store | None, new: Store | None) -> None:
             f"the inventory drops this server's backup store. {NO_MERGE} "
             "Add backup.store, or run with `-e drop_backup_store=true`"
         )
+
+
+def check_usable(status: Json) -> None:
+    for router in status["routers"]:
+        if trouble := router.get("backup_store_trouble"):
+            raise Refusal(f"{router['address']} can't use the backup store: {trouble}")
 
 
 def try_staged() -> None:

@@ -11,8 +11,8 @@ from pathlib import Path
 
 from ansible.module_utils.common.warnings import warn
 
-from ..module_utils import store, system
-from ..module_utils.common import Json, Refusal, differs, digest, read, release_of, run, write
+from ..module_utils import backup_keys, store, system
+from ..module_utils.common import BACKUP_KEYS, Json, Refusal, differs, digest, read, release_of, run, write
 from ..module_utils.machine import Machine, identity_in, serve
 from ..module_utils.system import (
     ETC,
@@ -27,13 +27,15 @@ from ..module_utils.system import (
     ZOOKEEPER,
 )
 
+SETTING_OF_VARIABLE = {"MINIDYNAMO_BACKUP_STORE": "backup.store", "MINIDYNAMO_BACKUP_KEYS": "backup.keys"}
+
 
 def check_adoption(settings: str, variables: str) -> None:
     """The first run on a machine that was set up by hand must not drop a setting, such as the backup store."""
 
     def names(toml: str, environment: str) -> set[str]:
         found = {*system.parse_settings(toml), *system.parse_variables(environment)} - {"MINIDYNAMO_COMPATIBLE_WITH"}
-        return {"backup.store" if name == "MINIDYNAMO_BACKUP_STORE" else name for name in found}
+        return {SETTING_OF_VARIABLE.get(name, name) for name in found}
 
     if lost := names(read(SETTINGS), read(VARIABLES)) - names(settings, variables):
         raise Refusal(f"the inventory lacks {', '.join(sorted(lost))}: add that, or remove it from the files in {ETC}")
@@ -87,6 +89,13 @@ def compare_stores(machine: Machine, given: Json) -> bool:
     return new != old
 
 
+def compare_backup_keys(machine: Machine, keys: dict[str, bytes]) -> None:
+    new_text = keys.get(BACKUP_KEYS, b"").decode(errors="replace")
+    in_use = backup_keys.file_in(read(SETTINGS), read(VARIABLES))
+    for file in filter(None, {ETC / BACKUP_KEYS, in_use}):
+        backup_keys.check_kept(file, new_text, machine.ask)
+
+
 def lines_without_secrets(text: str) -> list[str]:
     """A function's URL may have a token."""
     return re.sub(r"""(?i)(https?://)[^"\s]+""", r"\1...", text).splitlines()
@@ -104,6 +113,7 @@ def stage(machine: Machine, given: Json) -> Json:
     removed = [name for name in given["key_files"] if name not in keys and (ETC / name).exists()]
     if machine.backup_dir and not os.path.isdir(machine.backup_dir):
         raise Refusal(f"the backup store {machine.backup_dir} is no directory: mount it")
+    compare_backup_keys(machine, keys)
     if identity_in(machine.data_dir) and not UNIT.exists():
         check_adoption(given["settings"], given["variables"])
     new_store = compare_stores(machine, given)

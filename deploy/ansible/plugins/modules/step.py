@@ -9,7 +9,7 @@ import shutil
 from contextlib import suppress
 from pathlib import Path
 
-from ..module_utils import store, system
+from ..module_utils import backup_keys, store, system
 from ..module_utils.common import (
     FIRST_WITH_CHECKS,
     Json,
@@ -280,10 +280,11 @@ def retire_server(machine: Machine, _given: Json) -> bool:
 
 def verify(machine: Machine, _given: Json) -> bool:
     def attempt() -> None:
-        status = machine.ask("status", "--check", "--same-keys", str(ETC / "keys.toml"), "--output", "json")
-        for router in json.loads(status)["routers"]:
-            if trouble := router.get("backup_store_trouble"):
-                raise Refusal(f"{router['address']} can't use the backup store: {trouble}")
+        status = json.loads(machine.ask("status", "--check", "--same-keys", str(ETC / "keys.toml"), "--output", "json"))
+        store.check_usable(status)
+        # A drained machine keeps its old settings, so the staged ones count.
+        if file := backup_keys.file_in(read(STAGED / SETTINGS.name), read(STAGED / VARIABLES.name)):
+            backup_keys.check_active(status, backup_keys.ids_in(read(file)))
 
     machine.until("a sound cluster", attempt, KEYS_TIMEOUT)
     return False

@@ -21,7 +21,9 @@ FIXED_SETTINGS = {
     "dev": ("nodes", "listen", "port", "zookeeper"),
     "dynamodb": ("listen",),
     "security": ("certs",),
+    "backup": ("keys",),
 }
+FIXED_VARIABLES = ("MINIDYNAMO_COMPATIBLE_WITH", "MINIDYNAMO_BACKUP_KEYS")
 # ZooKeeper's unit can't see these.
 HIDDEN_FROM_ZOOKEEPER = ("/var/lib/minidynamo", "/var/log/minidynamo", "/var/backups/minidynamo", "/home", "/root")
 
@@ -93,8 +95,8 @@ def check_variables(host: Host) -> None:
         raise Refusal(f"{host.name} has the state `{host.state}`: choose present, drained or dead")
     if str(host.given.get("zookeeper_id", 1)) not in map(str, range(1, 255)):
         raise Refusal(f"minidynamo_zookeeper_id of {host.name} is invalid: choose a number from 1 to 254")
-    if "MINIDYNAMO_COMPATIBLE_WITH" in host.given.get("environment", {}):
-        raise Refusal("the collection sets MINIDYNAMO_COMPATIBLE_WITH: remove it from minidynamo_environment")
+    for name in set(host.given.get("environment", {})) & set(FIXED_VARIABLES):
+        raise Refusal(f"the collection sets {name}: remove it from minidynamo_environment")
     for section, settings in host.given.get("settings", {}).items():
         if not isinstance(settings, Mapping):
             raise Refusal(f"`{section}` in minidynamo_settings is no section: put it into one, such as `server`")

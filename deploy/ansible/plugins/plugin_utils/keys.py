@@ -6,7 +6,7 @@ someone has used a newer copy of the folder. Times of files can't show that, bec
 
 from pathlib import Path
 
-from ..module_utils.common import RECOVERY, Refusal, digest, files_below, key_digests, read, write
+from ..module_utils.common import BACKUP_KEYS, RECOVERY, Refusal, digest, files_below, key_digests, read, write
 from .cluster import Host
 
 # The collection writes these files from the inventory.
@@ -32,6 +32,16 @@ class Folder:
     def wanted(self) -> dict[str, str]:
         """A file that has left the folder has an empty digest."""
         return {name: "" for name, _ in self.history()} | self.digests()
+
+    def has_backup_keys(self) -> bool:
+        return (self.cluster / BACKUP_KEYS).is_file()
+
+    def check_way_back(self) -> None:
+        if self.has_backup_keys():
+            raise Refusal(
+                f"an earlier release can't read encrypted backups: move {BACKUP_KEYS} out of {self.cluster} "
+                "until you have finished the upgrade with `-e finish_upgrade=true`"
+            )
 
     def check(self, host: Host, overwrite: bool) -> None:
         files, history = host.found["files"], self.history()

@@ -55,7 +55,7 @@ def output(*command: str | Path) -> str:
 def render(servers: int) -> dict[str, Object]:
     """The chart's objects, by KIND/NAME."""
     [jars] = re.findall("CLASSPATH=(.*)", (ROOT / "deploy/systemd/minidynamo-zookeeper.service").read_text())
-    values = f"zookeeper.classPath={jars},server.replicas={servers},backups.claim=backups"
+    values = f"zookeeper.classPath={jars},server.replicas={servers},backups.claim=backups,backups.keysSecret=keys"
     text = output(HELM, "template", "minidynamo", ROOT / "deploy/helm", "--namespace=db", "--set", values)
     return {f"{it['kind']}/{it['metadata']['name']}": it for it in yaml.safe_load_all(text) if it}
 
@@ -112,6 +112,13 @@ class Cluster:
             assert not pod.passes("readinessProbe"), f"{pod.name} is ready, although no leader can reach it"
         self.names.update({pod.host: pod.address for pod in servers})
         self.until(lambda: all(pod.is_ready and pod.passes("readinessProbe") for pod in self.pods))
+
+    def new_backup_key(self) -> str:
+        """Appends a key to the Secret, and returns its id."""
+        file = CERTS.parent / "backup.keys"
+        key = output(BINARY, "backup", "key", "create", file).strip()
+        self.sources["keys"] = {file.name: file.read_text()}
+        return key
 
     def new_client(self, key: str) -> Any:
         """Adds an access key to the Secret. The client has boto3's default of 10 attempts."""
@@ -181,6 +188,7 @@ class Writers:
 
 def install(cluster: Cluster) -> Writers:
     client = cluster.new_client("shop")
+    cluster.new_backup_key()
     cluster.start(cluster.pods, have_replicas=False)
     cluster.await_health()
     for pod in cluster.servers:
@@ -197,9 +205,11 @@ def install(cluster: Cluster) -> Writers:
 
 def change_the_secret(cluster: Cluster, writers: Writers) -> None:
     client = cluster.new_client("shop-2")
+    backup_key = cluster.new_backup_key()
     for pod in cluster.pods:
         pod.project()
-    cluster.until(lambda: all("read new" in pod.log.read_text() for pod in cluster.servers))
+    cluster.until(lambda: all("read new access keys" in pod.log.read_text() for pod in cluster.servers))
+    cluster.until(lambda: f"encrypted with key {backup_key}" in cluster.attempt("status").stdout)
     writers.client = client
     writers.check("a new key")
 

@@ -1,13 +1,14 @@
 """Loses two machines, and then all, and follows docs/operating/disaster-recovery.md. See lab.py."""
 
 import json
+import os
 import sys
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from unittest.mock import patch
 
-from lab import CERTS, OWN_ADDRESS, SERVERS, SITE, TABLE, Lab, client, key_in, main, until
+from lab import BACKUP_KEYS, CERTS, OWN_ADDRESS, SERVERS, SITE, TABLE, Lab, client, key_in, main, until
 from recovery_page import Section
 
 # The ids of the items that were acknowledged, and of those that the trigger's function has received.
@@ -52,6 +53,7 @@ def set_up(lab: Lab) -> None:
     lab.boot(*lab.hosts, *lab.inventory.get("minidynamo_balancers", {}).get("hosts", []))
     lab.type(f"""ansible-galaxy collection install minidynamo-cluster-*.tar.gz
         minidynamo certs create certs --hosts localhost
+        minidynamo backup key create {BACKUP_KEYS}
         minidynamo key create shop --rights admin --certs {CERTS} >shop.env""")
     assert "restore --everything" not in lab.play()
     index = {"IndexName": "by-buyer", "KeySchema": [{"AttributeName": "buyer", "KeyType": "HASH"}]}
@@ -91,6 +93,9 @@ def await_backup(lab: Lab) -> None:
     lab.db("delete-table deleted --yes")
     # A deletion does not wait for the catalogue.
     until(lambda: "deleted" not in catalogued_tables(), "the catalogue has the deletion")
+    # Unlike a glob, this skips a folder that the cluster removes meanwhile.
+    suffixes = {os.path.splitext(name)[1] for _, _, names in os.walk(SITE / "backups") for name in names}
+    assert ".enc" in suffixes and ".gz" not in suffixes, suffixes
 
 
 def replace_machines(lab: Lab, section: Section) -> list[str]:

@@ -36,6 +36,7 @@ TABLE, STORE = "shop-orders", "file:///var/backups/minidynamo"
 STORE_SECRET = "dummy-secret-of-the-store"
 HOME = SITE / "home"
 CERTS = HOME / "certs/cluster"
+BACKUP_KEYS = CERTS / "backup.keys"
 # The default of boto3 1.45. Older ones make 10 attempts.
 DEFAULT_ATTEMPTS = 4
 until = functools.partial(waiting.until, seconds=180, pause=0.2)
@@ -239,9 +240,10 @@ class Lab:
 
     def check_no_secret(self, text):
         secrets = [STORE_SECRET, "PRIVATE KEY"]
-        for file in (CERTS / "keys.toml", CERTS / "key.pem"):
+        for file in (CERTS / "keys.toml", CERTS / "key.pem", BACKUP_KEYS):
             if file.exists():
                 secrets += re.findall(r'secret = "(.*)"', file.read_text())
+                secrets += re.findall(r"(?m)^\w{16} (\w{64})", file.read_text())
                 secrets.append(base64.b64encode(file.read_bytes()).decode()[:200])
         assert not any(secret in text for secret in secrets), "a secret was printed"
 

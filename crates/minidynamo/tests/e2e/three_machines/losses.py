@@ -4,9 +4,33 @@ import shutil
 import sys
 
 from disasters import await_backup, check_all_works, items, replace_machines, set_up, written
-from lab import CERTS, HOME, SITE, Lab, Load, main, until, yaml, zookeeper_mode
+from lab import BACKUP_KEYS, BALANCER, CERTS, HOME, SITE, TABLE, Lab, Load, main, until, yaml, zookeeper_mode
 from machines import Machine
 from recovery_page import Section
+
+
+def rotate_backup_key(lab: Lab) -> None:
+    # This backup keeps the first key needed. The second key never becomes active.
+    lab.db(f"backup create {TABLE}")
+    before = lab.processes()
+    for _ in range(2):
+        lab.type(f"minidynamo backup key create {BACKUP_KEYS}")
+    needed, _unused, active = BACKUP_KEYS.read_text().splitlines(keepends=True)[-3:]
+    lab.play("apply --diff -vvv")
+    assert lab.status()["backup_encryption"]["active_key"] == active.split()[0]
+
+    BACKUP_KEYS.unlink()
+    lab.refuses(f"{needed.split()[0]} (needed)", "apply -e overwrite_keys=true")
+    Section(lab, "The backup keys are lost").follow()
+
+    BACKUP_KEYS.write_text(needed + active)
+    lab.play()
+    assert lab.processes() == before
+    for server in lab.servers:
+        assert server.run("cat /etc/minidynamo/backup.keys") == needed + active
+        assert server.run("stat -c '%a %U %G' /etc/minidynamo/backup.keys") == "640 root minidynamo\n"
+    lab.machines[BALANCER].run("test ! -e /etc/minidynamo/backup.keys")
+    check_all_works()
 
 
 def drill(lab: Lab) -> None:
@@ -23,7 +47,7 @@ def drill(lab: Lab) -> None:
         lab.machines.pop(address).kill()
     shutil.rmtree(SITE / "backups" / cluster)
     assert lab.processes() == before
-    lab.type(f"minidynamo backup verify --backup-store file://{SITE}/backups")
+    lab.type(f"minidynamo backup verify --backup-store file://{SITE}/backups --backup-keys {BACKUP_KEYS}")
 
 
 def erase_zookeeper(servers: list[Machine]) -> None:
@@ -88,5 +112,5 @@ def lose_one_machine(lab: Lab) -> None:
 
 
 if __name__ == "__main__":
-    steps = drill, lose_zookeeper_on_two, lose_zookeeper, lose_certs, lose_one_machine
+    steps = rotate_backup_key, drill, lose_zookeeper_on_two, lose_zookeeper, lose_certs, lose_one_machine
     sys.exit(main(set_up, *steps, Lab.check_second_run))
