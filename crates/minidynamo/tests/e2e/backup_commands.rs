@@ -17,11 +17,11 @@ async fn start(directory: &Directory, name: &str, store: &str) -> (Process, Cli)
 }
 
 /// Runs a command that must succeed. Its words have no spaces.
-async fn ok(cli: &Cli, line: &str) -> String {
+pub(crate) async fn ok(cli: &Cli, line: &str) -> String {
     cli.ok(&line.split(' ').collect::<Vec<_>>()).await
 }
 
-async fn fails(cli: &Cli, line: &str, code: i32, said: &str) {
+pub(crate) async fn fails(cli: &Cli, line: &str, code: i32, said: &str) {
     let output = cli.run(&line.split(' ').collect::<Vec<_>>()).await;
     output.assert_failed(code, said);
 }

@@ -9,6 +9,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::process::Command;
 
+use crate::backup_keys::create_key;
 use crate::support::{ClusterOptions, Directory, Output, Process, admin_address, dev, eventually};
 
 const KEYS: &str = r#"
@@ -23,7 +24,7 @@ rights = "read"
 secret = "the reader's long secret"
 "#;
 
-async fn console_address(process: &Process) -> String {
+pub(crate) async fn console_address(process: &Process) -> String {
     eventually("the greeting", Duration::from_secs(10), || async {
         let stderr = process.stderr();
         let (_, url) = stderr.split_once("in a browser: http://").ok_or("none")?;
@@ -43,10 +44,13 @@ async fn a_browser_works_with_tables_and_items_and_sees_a_node_die() {
     fs::write(&keys, KEYS).unwrap();
     fs::set_permissions(&keys, fs::Permissions::from_mode(0o600)).unwrap();
     fs::create_dir(&backups).unwrap();
+    let backup_keys = path("backup.keys");
+    create_key(&backup_keys).await;
     cluster.add_router(&[
         &format!("--access-keys={keys}"),
         &format!("--audit-log={audit}"),
         &format!("--backup-store=file://{backups}"),
+        &format!("--backup-keys={backup_keys}"),
     ]);
     cluster.start_all().await;
     let flags = ["local", "-inMemory", "--port=0", "--rough=7", "--cors=*"];

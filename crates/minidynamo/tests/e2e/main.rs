@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod backup_commands;
+mod backup_keys;
 mod backups;
 mod balance;
 mod batches;

@@ -49,6 +49,11 @@ async fn the_drill_brings_back_a_deleted_table_and_a_lost_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_encrypted_backup_is_verified_and_read_with_its_key() {
+    check_with_dev(&["docs/operating/backup-encryption.md"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_example_of_vector_search_finds_the_films_that_it_shows() {
     check_with_dev(&["docs/guides/vectors.md"]).await;
 }

@@ -189,6 +189,7 @@ async function runsAStatement() {
 
 async function restoresABackup() {
   await follow("Backups");
+  await see(/New backups are encrypted with key [0-9a-f]{16}\./);
   await click("Create backup");
   await fill("Name", "first");
   await click("Create");
@@ -491,6 +492,8 @@ async function pagesUnfoldsAndGroups() {
   const nested = { M: { [MARKUP]: { L: Array.from({ length: 101 }, (_, n) => ({ S: `<i>${n}` })) } } };
   const put = (n) => callLocal("PutItem", { Item: { id: { S: n % 2 ? "bob" : MARKUP }, n: { N: `${n}` }, ...(n % 2 ? { age: { N: "1" } } : { nested }) } });
   await Promise.all(Array.from({ length: 30 }, (_, n) => put(n)));
+  await page.goto(`${localUrl}/#/backups`);
+  await see("New backups are not encrypted.");
   await page.goto(`${localUrl}/#/tables/shop`);
   await page.locator(".facts", { hasText: /Items30.*provisioned.*5 read units, 1 write unit/ }).waitFor();
   await follow("Items");

@@ -1,0 +1,204 @@
+//! With `--backup-keys`, the store reveals no item, and a restore accepts no forged one.
+
+use std::fs;
+use std::io::{Read, Write};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use flate2::Compression;
+use flate2::read::MultiGzDecoder;
+use flate2::write::GzEncoder;
+use serde_json::Value;
+
+use crate::backup_commands::{fails, ok};
+use crate::console::console_address;
+use crate::support::{BINARY, Cli, Directory, Output, dev, eventually};
+
+const WITHIN: Duration = Duration::from_mins(1);
+const ITEM_KEY: &str = "private-key";
+const OLD_VALUE: &str = "private-old-value";
+const NEW_VALUE: &str = "private-new-value";
+
+/// Appends a key to the file, and returns its id.
+pub(crate) async fn create_key(file: &str) -> String {
+    let output = Output::of(BINARY, &["backup", "key", "create", file]).await;
+    assert_eq!(output.code, 0, "{output:?}");
+    output.stdout.trim().to_owned()
+}
+
+async fn until_active(cli: &Cli, key: &str) {
+    let line = format!("new backups: encrypted with key {key}");
+    eventually(&line, WITHIN, || async {
+        let status = ok(cli, "status").await;
+        status.contains(&line).then_some(()).ok_or(status)
+    })
+    .await;
+}
+
+fn files_below(path: &Path) -> Vec<PathBuf> {
+    if path.is_file() {
+        return vec![path.to_owned()];
+    }
+    let entries = fs::read_dir(path).unwrap();
+    entries
+        .flat_map(|it| files_below(&it.unwrap().path()))
+        .collect()
+}
+
+/// The file's name, its bytes, and what gzip can unpack of them.
+fn readable_text(file: &Path) -> String {
+    let bytes = fs::read(file).unwrap();
+    let mut all = bytes.clone();
+    let _ = MultiGzDecoder::new(&*bytes).read_to_end(&mut all);
+    format!("{} {}", file.display(), String::from_utf8_lossy(&all))
+}
+
+async fn sha256(bytes: &[u8]) -> String {
+    let program = "import base64, hashlib, sys\n\
+        print(hashlib.sha256(base64.b64decode(sys.argv[1])).hexdigest())";
+    let output = Output::of("python3", &["-c", program, &BASE64_STANDARD.encode(bytes)]).await;
+    assert_eq!(output.code, 0, "{output:?}");
+    output.stdout.trim().to_owned()
+}
+
+/// Gives the backup `new` another item, and repairs all checksums.
+async fn assert_forgeries_are_refused(cli: &Cli, archive: &Path) {
+    let files = files_below(archive);
+    let manifest = files
+        .iter()
+        .find(|it| it.ends_with("manifest.json"))
+        .unwrap();
+    let signed: Value = fs::read_to_string(manifest).unwrap().parse().unwrap();
+
+    let item = r#"{"Item":{"key":{"B":"YQ=="},"value":{"B":"MQ=="}}}"#;
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    writeln!(encoder, "{item}").unwrap();
+    let packed = encoder.finish().unwrap();
+    let name = format!("00000000000001-{}.gz", sha256(&packed).await);
+    fs::write(manifest.with_file_name(&name), packed).unwrap();
+    let mut content = signed["content"].clone();
+    content["files"][0] = name.into();
+
+    let key = signed["key"].as_str().unwrap();
+    let hmac = signed["hmac"].as_str().unwrap();
+    let checksum = sha256(format!("{key}{hmac}{content}").as_bytes()).await;
+    let with_old_signature = format!(
+        r#"{{"format":3,"sha256":"{checksum}","key":"{key}","hmac":"{hmac}","content":{content}}}"#
+    );
+    fs::write(manifest, with_old_signature).unwrap();
+    fails(cli, "restore --backup new --to edited", 2, "match its key").await;
+
+    let checksum = sha256(content.to_string().as_bytes()).await;
+    let unsigned = format!(r#"{{"format":1,"sha256":"{checksum}","content":{content}}}"#);
+    fs::write(manifest, unsigned).unwrap();
+    fails(cli, "restore --backup new --to unsigned", 2, "forged").await;
+}
+
+fn assert_no_secret(keys: &str, text: &str) {
+    let keys = fs::read_to_string(keys).unwrap();
+    for line in keys.lines().filter(|it| !it.starts_with('#')) {
+        let (id, secret) = line.split_once(' ').unwrap();
+        assert!(!text.contains(secret), "the secret of {id} is in {text}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_is_rotated_without_a_restart_and_nothing_leaks_or_can_be_forged() {
+    let directory = Directory::of_this_test();
+    let path = |name: &str| directory.path().join(name).display().to_string();
+    let store = directory.path().join("store");
+    fs::create_dir(&store).unwrap();
+    let url = format!("file://{}", store.display());
+    let keys = path("backup.keys");
+    let config = path("minidynamo.toml");
+    fs::write(
+        &config,
+        format!("[backup]\nstore = '{url}'\nkeys = '{keys}'\n"),
+    )
+    .unwrap();
+    let old_key = create_key(&keys).await;
+    let mut dev = dev(&directory)
+        .with_variable("MINIDYNAMO_CONFIG", &config)
+        .with_variable(
+            "MINIDYNAMO_LOG_LEVEL",
+            "info,minidynamo=debug,router::work::backups=debug,backup=debug",
+        );
+    dev.start().await;
+    let cli = Cli::new(dev.address());
+    until_active(&cli, &old_key).await;
+    ok(&cli, "create-table people 1").await;
+    ok(&cli, "backup enable people").await;
+    cli.ok(&["put", "people", ITEM_KEY, OLD_VALUE]).await;
+    ok(&cli, "backup create people --name old").await;
+
+    let new_key = create_key(&keys).await;
+    until_active(&cli, &new_key).await;
+    cli.ok(&["put", "people", ITEM_KEY, NEW_VALUE]).await;
+    ok(&cli, "backup create people --name new").await;
+    for (source, table, value) in [
+        ("--backup old", "old", OLD_VALUE),
+        ("--backup new", "new", NEW_VALUE),
+        ("people", "latest", NEW_VALUE),
+    ] {
+        ok(&cli, &format!("restore {source} --to {table}")).await;
+        assert_eq!(
+            cli.ok(&["get", table, ITEM_KEY, "--consistent"]).await,
+            value
+        );
+    }
+
+    let verify = [
+        "backup",
+        "verify",
+        "new",
+        "--backup-store",
+        &url,
+        "--backup-keys",
+        &keys,
+    ];
+    let sound = cli.ok(&verify).await;
+    let archive = sound.split_whitespace().next_back().unwrap();
+    assert_forgeries_are_refused(&cli, &store.join(archive)).await;
+
+    let log = path("copy.log");
+    fs::write(&log, dev.stderr()).unwrap();
+    let report = path("report.tar.gz");
+    let admin = console_address(&dev).await;
+    cli.ok(&[
+        "report", "--out", &report, "--config", &config, "--admin", &admin, "--log", &log,
+    ])
+    .await;
+    let report = readable_text(Path::new(&report));
+    assert!(report.contains(&new_key), "{report}");
+    dev.terminate().await;
+
+    let stored: String = files_below(&store)
+        .iter()
+        .map(|it| readable_text(it))
+        .collect();
+    for key in [old_key, new_key] {
+        assert!(stored.contains(&format!(".{key}.enc")), "no file has {key}");
+    }
+    for private in [ITEM_KEY, OLD_VALUE, NEW_VALUE] {
+        for form in [private, &BASE64_STANDARD.encode(private)] {
+            assert!(!stored.contains(form), "the store has {form}");
+        }
+    }
+    for text in [stored, report, dev.stderr()] {
+        assert_no_secret(&keys, &text);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_that_keeps_a_way_back_refuses_keys() {
+    let directory = Directory::of_this_test();
+    let keys = directory.path().join("backup.keys").display().to_string();
+    create_key(&keys).await;
+    let mut dev = dev(&directory)
+        .with_variable("MINIDYNAMO_BACKUP_KEYS", &keys)
+        .with_variable("MINIDYNAMO_COMPATIBLE_WITH", "0.5.0");
+    dev.spawn();
+    assert_eq!(dev.wait_end(WITHIN).await.code(), Some(2));
+    assert!(dev.stderr().contains("can't read encrypted backups"));
+}
