@@ -399,13 +399,28 @@ async fn garbage_collection_keeps_backups_on_demand_and_the_copies_before_a_dama
 #[tokio::test]
 async fn the_archives_of_each_format_are_restored() {
     assert_eq!(
-        restored_sample("samples/format-1").await,
+        restored_sample("samples/format-1", Encryption::default()).await,
         ["a=2 c=3", "a=2 b=1"]
     );
-    assert_eq!(restored_sample("samples/format-2").await, ["a=2 c=3"]);
+    assert_eq!(
+        restored_sample("samples/format-2", Encryption::default()).await,
+        ["a=2 c=3"]
+    );
+    let encryption = Encryption {
+        keys: KeyFile::parse(include_str!("../samples/format-3.keys")).unwrap(),
+        plain: PlainFiles::Limited {
+            until_millis: None,
+            except: None,
+        },
+        ..Encryption::default()
+    };
+    assert_eq!(
+        restored_sample("samples/format-3", encryption).await,
+        ["a=2 c=3", "a=2 b=1"]
+    );
 }
 
-async fn restored_sample(path: &str) -> Vec<String> {
+async fn restored_sample(path: &str, encryption: Encryption) -> Vec<String> {
     let store = Arc::new(MemoryStore::new(|| 0));
     let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
     let mut paths = vec![root.clone()];
@@ -420,7 +435,8 @@ async fn restored_sample(path: &str) -> Vec<String> {
                 .unwrap();
         }
     }
-    let repository = Repository::new(store, Offload::Inline, Duration::from_secs(60));
+    let repository = Repository::new(store, Offload::Inline, Duration::from_secs(60))
+        .with_encryption(encryption);
     let mut restored = Vec::new();
     for id in repository.archives(|_, _| true).await.unwrap() {
         let folder = repository.folder(id);
