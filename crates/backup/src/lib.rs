@@ -39,6 +39,7 @@
 //! | [`stamps`] | tells a table's backups from those of a copy of its cluster |
 //! | [`Timeline`] | the times that a continuous archive offers |
 //! | [`replay`] | the writes of a restore |
+//! | [`replay_period`] | the changes between two times |
 //! | [`verify`] | checks all files of an archive |
 //! | [`collect`] | removes what is older than the recovery period |
 //! | [`expired`] | finds the scheduled backups that may be deleted |
@@ -95,9 +96,9 @@ pub use packed::{FileName, Packed, path_in_store};
 pub use records::{
     Definition, End, Ending, Gap, Header, Info, Manifest, Origin, Positions, Scheduled,
 };
-pub use replay::{Target, replay};
+pub use replay::{Target, replay, replay_period};
 pub use repository::{LISTED_AT_ONCE, Repository};
-pub use store::{Entry, Page, Refusal, Store, StoreError};
+pub use store::{BucketEncryption, Entry, Page, Refusal, Store, StoreError};
 pub use summaries::{FEW_BACKUPS, Summaries, Summary};
 pub use timeline::Timeline;
 pub use usage::{PlainNeed, Usage};

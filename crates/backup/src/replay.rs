@@ -23,8 +23,8 @@ use watchdog::tasks::spawn_owned;
 use crate::folder::{INFO, MANIFEST, MISSING};
 use crate::lineage::Lineage;
 use crate::{
-    ChangeFiles, ChangeLine, Error, FileName, Folder, Header, KeyId, MOST_LAG, Manifest, Positions,
-    StoreError,
+    ChangeFiles, ChangeLine, Error, FileName, Folder, Header, Info, KeyId, MOST_LAG, Manifest,
+    Positions, StoreError,
 };
 
 /// The source of the copy's items. No shard has this number.
@@ -81,16 +81,7 @@ pub async fn replay<T: Target>(
     target: &mut T,
 ) -> Result<(), T::Error> {
     let folder = &folder.for_restore(time.millis());
-    let info = folder.required_info().await?;
-    let manifest = folder.manifest(copy).await?;
-    // The caller may have chosen the copy and the time from forged files.
-    let serves_time = match info.time {
-        Some(own) => own == time && manifest.backup_time.is_none_or(|it| it == time),
-        None => manifest.highest <= time,
-    };
-    if !serves_time && !mutant!(RestoreTrustsChoice) {
-        return Err(Error::damaged(folder.in_copy(copy, MANIFEST), OTHER_TIME).into());
-    }
+    let (info, manifest) = checked_choice(folder, copy, time).await?;
     let files = copy::Files {
         folder,
         copy,
@@ -101,8 +92,61 @@ pub async fn replay<T: Target>(
     if info.time.is_some() {
         undo(folder, &manifest, time, target).await
     } else {
-        redo(folder, &manifest, time, target).await
+        let wanted = Wanted {
+            after: None,
+            time,
+            entry: |_, item| item.unwrap_or_default(),
+        };
+        redo(folder, &manifest, wanted, target).await
     }
+}
+
+/// Gives `target` the changes after the time `after` and up to `time`, each as the result of `entry`.
+/// The copy must serve the time `after`. Its items are not read.
+pub async fn replay_period<T: Target>(
+    folder: &Folder,
+    copy: u64,
+    (after, time): (Timestamp, Timestamp),
+    entry: fn(Timestamp, Option<Bytes>) -> Bytes,
+    target: &mut T,
+) -> Result<(), T::Error> {
+    let folder = &folder.for_restore(after.millis());
+    let (_, manifest) = checked_choice(folder, copy, after).await?;
+    let wanted = Wanted {
+        after: Some(after),
+        time,
+        entry,
+    };
+    redo(folder, &manifest, wanted, target).await
+}
+
+/// Which changes of a history are repeated, and how.
+#[derive(Clone, Copy)]
+struct Wanted {
+    /// Only those with a later timestamp.
+    after: Option<Timestamp>,
+    /// Only those up to this timestamp.
+    time: Timestamp,
+    /// What is written for a change with this timestamp and this new item.
+    entry: fn(Timestamp, Option<Bytes>) -> Bytes,
+}
+
+/// Fails unless the copy serves the time. The caller may have chosen both from forged files.
+async fn checked_choice(
+    folder: &Folder,
+    copy: u64,
+    time: Timestamp,
+) -> Result<(Info, Manifest), Error> {
+    let info = folder.required_info().await?;
+    let manifest = folder.manifest(copy).await?;
+    let serves_time = match info.time {
+        Some(own) => own == time && manifest.backup_time.is_none_or(|it| it == time),
+        None => manifest.highest <= time,
+    };
+    if !serves_time && !mutant!(RestoreTrustsChoice) {
+        return Err(Error::damaged(folder.in_copy(copy, MANIFEST), OTHER_TIME));
+    }
+    Ok((info, manifest))
 }
 
 /// Whether a change file with this key belongs to a backup of this time.
@@ -144,26 +188,26 @@ async fn undo<T: Target>(
 async fn redo<T: Target>(
     folder: &Folder,
     manifest: &Manifest,
-    time: Timestamp,
+    wanted: Wanted,
     target: &mut T,
 ) -> Result<(), T::Error> {
     let mut had = manifest.start.clone();
     let usual = manifest.first_change;
-    let mut lack = redo_from(folder, (usual, usual), time, &mut had, target).await?;
+    let mut lack = redo_from(folder, (usual, usual), wanted, &mut had, target).await?;
     if lack.is_some() && usual > 0 {
         // Another writer may have put later changes under an earlier number.
         let first = usual.saturating_sub(MOST_LAG);
-        lack = redo_from(folder, (first, usual), time, &mut had, target).await?;
+        lack = redo_from(folder, (first, usual), wanted, &mut had, target).await?;
     }
     lack.map_or(Ok(()), |lack| Err(lack.into()))
 }
 
 /// Repeats the changes in the files from the number `first` on. Those below `usual` may be garbage.
-/// Returns what is lacking to reach `time`.
+/// Returns what is lacking to reach the wanted time.
 async fn redo_from<T: Target>(
     folder: &Folder,
     (first, usual): (u64, u64),
-    time: Timestamp,
+    wanted: Wanted,
     had: &mut Positions,
     target: &mut T,
 ) -> Result<Option<Error>, T::Error> {
@@ -205,8 +249,8 @@ async fn redo_from<T: Target>(
             if mutant!(DuplicateFileReplayed) && position <= before {
                 position = u64::MAX;
             }
-            if position > before && timestamp <= time {
-                let entry = item.unwrap_or_default();
+            if position > before && wanted.after < Some(timestamp) && timestamp <= wanted.time {
+                let entry = (wanted.entry)(timestamp, item);
                 by_source.entry(source).or_default().push(IndexWrite {
                     position,
                     key,
@@ -225,7 +269,7 @@ async fn redo_from<T: Target>(
         target
             .load_all(by_source.into_iter().map(batch).collect())
             .await?;
-        if header.resolved >= Some(time) {
+        if header.resolved >= Some(wanted.time) {
             // The first files of a fork have the same number.
             while let Some((rival, file)) = files.next_of(&mut names).await?
                 && rival.number == name.number

@@ -2,9 +2,11 @@
 
 use std::fmt;
 use std::ops::Range;
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+pub use model::job::BucketEncryption;
 
 /// Files by their paths. A path has components that are separated by `/`, and no `/` at either end.
 ///
@@ -78,6 +80,11 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
 
     /// Removes those of the files that exist, in any order.
     async fn delete(&self, paths: &[String]) -> Result<(), StoreError>;
+
+    /// The same bucket, whose server is asked to encrypt each new file. It makes no request.
+    fn encrypting(&self, _encryption: &BucketEncryption) -> Result<Arc<dyn Store>, StoreError> {
+        Err(StoreError("it is no S3 bucket".to_owned()))
+    }
 
     /// The kind of one of its errors, if waiting does not help.
     fn refusal(&self, _error: &StoreError) -> Option<Refusal> {

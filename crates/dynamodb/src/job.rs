@@ -1,13 +1,17 @@
 //! The requests of exports to a bucket and of imports from one. [`describe`] and [`List`] write the
 //! responses.
 
+pub mod changes;
 mod csv;
 mod description;
+mod ion;
+mod line;
+mod period;
 #[cfg(test)]
 mod tests;
 
-use items::KeySchema;
-use model::job::{Job, JobId};
+use items::{EncodedItem, KeySchema};
+use model::job::{BucketEncryption, Job, JobId};
 use model::{Action, Condition, Key, Level, Table, TableName, Write, limits};
 use serde_json::{Map, Value};
 
@@ -18,6 +22,8 @@ use crate::{Error, Exception, Region, attribute, backup, index, key, member, tab
 
 pub use csv::Csv;
 pub use description::{List, describe, names_in_summary};
+pub use line::{ItemChange, write_ion_item};
+pub use period::WantedPeriod;
 
 /// The paths of the files must fit into S3's 1024 bytes.
 const MAX_EXPORT_PREFIX_BYTES: usize = 900;
@@ -29,8 +35,9 @@ const MAX_TREE_BYTES: usize = 64 << 20;
 const NARROW_TREE_BYTES: usize = 32 << 20;
 
 /// The members of requests that the descriptions repeat.
-const EXPORT_MEMBERS: [&str; 7] = [
+const EXPORT_MEMBERS: [&str; 8] = [
     "ExportTime",
+    period::SPECIFICATION,
     "S3Bucket",
     "S3BucketOwner",
     "S3Prefix",
@@ -133,9 +140,12 @@ pub struct NewJob {
     pub at: Option<u64>,
     /// The region of an export.
     pub region: String,
+    pub is_ion: bool,
+    pub encryption: Option<BucketEncryption>,
+    pub period: Option<WantedPeriod>,
     pub is_csv: bool,
     pub is_wide: bool,
-    /// The level that the cluster needs for it.
+    /// The level that the cluster needs for it, apart from its [options](Self::has_options).
     pub level: Level,
     /// An export's `TableArn`, as the request spells it.
     arn: Option<String>,
@@ -145,6 +155,27 @@ pub struct NewJob {
 }
 
 impl NewJob {
+    fn new(kind: Kind, table: TableName, level: Level) -> Self {
+        Self {
+            kind,
+            table,
+            bucket: String::new(),
+            prefix: String::new(),
+            token: None,
+            request: String::new(),
+            at: None,
+            region: String::new(),
+            is_ion: false,
+            encryption: None,
+            period: None,
+            is_csv: false,
+            is_wide: false,
+            level,
+            arn: None,
+            unsupported: None,
+        }
+    }
+
     /// `ExportTableToPointInTime`
     pub fn export(request: &Json<'_>, region: Region<'_>, is_local: bool) -> Result<Self, Error> {
         let (mut constraints, member) = (Constraints::default(), Member::request(request));
@@ -161,30 +192,47 @@ impl NewJob {
             "ExportType",
             &["FULL_EXPORT", "INCREMENTAL_EXPORT"],
         )?;
-        constraints.choice(&member, "S3SseAlgorithm", &["AES256", "KMS"])?;
-        constraints.text(&member, "S3SseKmsKeyId", 1..=2048, str::len)?;
+        let algorithm = constraints.choice(&member, "S3SseAlgorithm", &["AES256", "KMS"])?;
+        let kms_key = constraints.text(&member, "S3SseKmsKeyId", 1..=2048, str::len)?;
         let token = token(&mut constraints, &member)?;
         constraints.check()?;
-        let partial = ["IncrementalExportSpecification", "FilterSpecification"];
-        let supported = refuse(format, "ION", "use DYNAMODB_JSON")
-            .and(refuse(kind, "INCREMENTAL_EXPORT", "use FULL_EXPORT"))
-            .and(refuse_members(request, &partial))
-            .and(refuse_protection(request, is_local));
+        let period = WantedPeriod::parse(request, kind, is_local)?;
+        let is_ion = format == Some("ION");
+        let encryption = match (algorithm, kms_key) {
+            (Some("AES256"), Some(_)) if !is_local => {
+                return Err(Error::validation(
+                    "S3SseKmsKeyId needs the S3SseAlgorithm KMS",
+                ));
+            }
+            (Some("AES256"), _) => Some(BucketEncryption::Aes256),
+            (None, None) => None,
+            (_, key) => Some(BucketEncryption::Kms(key.map(str::to_owned))),
+        };
+        let supported =
+            refuse_members(request, &["FilterSpecification"]).and(refuse_owner(request, is_local));
+        // A request that names the default format repeats one that does not.
+        let mut members = EXPORT_MEMBERS.to_vec();
+        members.extend(is_ion.then_some("ExportFormat"));
+        let table = table.ok_or_else(|| Error::validation("Invalid TableArn"))?;
         Ok(Self {
-            kind: Kind::Export,
-            table: table.ok_or_else(|| Error::validation("Invalid TableArn"))?,
             bucket,
             prefix,
             token,
-            request: kept(request, &EXPORT_MEMBERS)?,
+            request: kept(request, &members)?,
             at: backup::millis(request, "ExportTime")?,
             region: region.name().to_owned(),
-            is_csv: false,
-            is_wide: false,
-            level: Level::BACKUPS,
+            is_ion,
+            encryption,
+            period,
             arn: member::text(request, "TableArn")?.map(str::to_owned),
             unsupported: supported.err(),
+            ..Self::new(Kind::Export, table, Level::BACKUPS)
         })
+    }
+
+    /// Whether it is an export that needs [`Level::EXPORT_OPTIONS`].
+    pub fn has_options(&self) -> bool {
+        self.is_ion || self.encryption.is_some() || self.period.is_some()
     }
 
     /// `ImportTable`
@@ -202,7 +250,7 @@ impl NewJob {
         constraints.check()?;
         let source = member::required(request, "S3BucketSource")?;
         let supported = refuse(format, "ION", "use DYNAMODB_JSON or CSV")
-            .and(refuse_protection(source, is_local))
+            .and(refuse_owner(source, is_local))
             .and(refuse(compression, "ZSTD", "use GZIP or NONE"));
         let parameters = member::required(request, PARAMETERS)?;
         let foreign = [
@@ -214,19 +262,18 @@ impl NewJob {
         refuse_members(parameters, &foreign)?;
         let table = CreateTable::parse(parameters, 0)?;
         Ok(Self {
-            kind: Kind::Import,
-            table: table.name,
             bucket,
             prefix,
             token,
             request: kept(request, &IMPORT_MEMBERS)?,
-            at: None,
-            region: String::new(),
             is_csv: Csv::parse(request)?.is_some(),
             is_wide: true,
-            level: table.features.level().max(Level::BACKUPS),
-            arn: None,
             unsupported: supported.err(),
+            ..Self::new(
+                Kind::Import,
+                table.name,
+                table.features.level().max(Level::BACKUPS),
+            )
         })
     }
 }
@@ -297,24 +344,16 @@ fn refuse(found: Option<&str>, refused: &str, advice: &str) -> Result<(), Error>
     Ok(())
 }
 
-/// To accept these members would promise a protection that the files don't get. `local` promises
-/// nothing, and takes them so that deployment code runs.
-fn refuse_protection(object: &Json<'_>, is_local: bool) -> Result<(), Error> {
-    if is_local {
-        return Ok(());
-    }
-    let encryption = "leave it out, and set the bucket's default encryption";
-    for (name, advice) in [
-        ("S3SseAlgorithm", encryption),
-        ("S3SseKmsKeyId", encryption),
-        (
-            "S3BucketOwner",
-            "leave it out, as --export-buckets fixes the buckets",
-        ),
-    ] {
-        refuse(object.get(name).map(|_| name), name, advice)?;
-    }
-    Ok(())
+/// To accept this member would promise a protection that the files don't get. `local` promises
+/// nothing, and takes it so that deployment code runs.
+fn refuse_owner(object: &Json<'_>, is_local: bool) -> Result<(), Error> {
+    let name = "S3BucketOwner";
+    let found = object.get(name).filter(|_| !is_local).map(|_| name);
+    refuse(
+        found,
+        name,
+        "leave it out, as --export-buckets fixes the buckets",
+    )
 }
 
 fn refuse_members(object: &Json<'_>, names: &[&str]) -> Result<(), Error> {
@@ -372,11 +411,8 @@ pub fn item(json: &str, table: &Table, is_wide: bool) -> Result<(Key, bytes::Byt
     let invalid = |_| "this is no valid item: a value lacks its type, or does not fit it";
     let json = Json::parse(json.as_bytes()).map_err(invalid)?;
     let item = attribute::parse_item(&json).map_err(invalid)?;
-    let fits_as_plain_value = || {
-        item.size() <= limits::MAX_PLAIN_ITEM_BYTES
-            && table.settings.schema == KeySchema::plain()
-            && plain_value_bytes(&json).is_some_and(|it| it <= limits::MAX_VALUE_BYTES)
-    };
+    let fits_as_plain_value =
+        || table.settings.schema == KeySchema::plain() && is_plain_value(&json, &item);
     if item.size() > limits::MAX_ITEM_BYTES && !(is_wide && fits_as_plain_value()) {
         return Err(too_large());
     }
@@ -401,6 +437,12 @@ pub fn item(json: &str, table: &Table, is_wide: bool) -> Result<(Key, bytes::Byt
         }
     })?;
     Ok((write.key, item.into_bytes()))
+}
+
+/// Whether a put of gRPC could have written the item. Such a one may have a little over 400 KB.
+pub(crate) fn is_plain_value(json: &Json<'_>, item: &EncodedItem) -> bool {
+    item.size() <= limits::MAX_PLAIN_ITEM_BYTES
+        && plain_value_bytes(json).is_some_and(|it| it <= limits::MAX_VALUE_BYTES)
 }
 
 /// The length of the value, if the item has only what a put of gRPC writes.

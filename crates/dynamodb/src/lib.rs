@@ -68,6 +68,7 @@ pub mod partiql;
 pub mod permission;
 pub mod read;
 mod region;
+pub mod replace;
 pub mod request;
 pub mod resource_policy;
 pub mod search;

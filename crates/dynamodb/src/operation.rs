@@ -13,7 +13,7 @@ const STREAMS_PREFIX: &str = "DynamoDBStreams_20120810.";
 
 macro_rules! operations {
     ($($name:ident),* $(,)?) => {
-        /// An operation, named as in DynamoDB's API reference.
+        /// An operation, named as in DynamoDB's API reference, or one of [our own](Self::is_own).
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
         #[allow(missing_docs)]
         pub enum OperationName {
@@ -45,6 +45,7 @@ operations! {
     BatchExecuteStatement,
     BatchGetItem,
     BatchWriteItem,
+    BeginChanges,
     CreateBackup,
     CreateGlobalTable,
     CreateTable,
@@ -66,9 +67,11 @@ operations! {
     DescribeTable,
     DescribeTableReplicaAutoScaling,
     DescribeTimeToLive,
+    EndChanges,
     ExecuteStatement,
     ExecuteTransaction,
     ExportTableToPointInTime,
+    GetChanges,
     GetItem,
     GetRecords,
     GetResourcePolicy,
@@ -86,6 +89,7 @@ operations! {
     PutItem,
     PutResourcePolicy,
     Query,
+    ReplaceItem,
     RestoreTableFromBackup,
     RestoreTableToPointInTime,
     Scan,
@@ -149,6 +153,14 @@ impl OperationName {
             )
     }
 
+    /// Whether DynamoDB lacks it. Policies judge it by DynamoDB's actions.
+    pub fn is_own(self) -> bool {
+        matches!(
+            self,
+            Self::BeginChanges | Self::EndChanges | Self::GetChanges | Self::ReplaceItem
+        )
+    }
+
     /// Whether only a server that [stores resource policies](crate::resource_policy) offers it.
     pub fn changes_resource_policy(self) -> bool {
         matches!(self, Self::PutResourcePolicy | Self::DeleteResourcePolicy)
@@ -201,6 +213,7 @@ impl OperationName {
             Self::BatchWriteItem
             | Self::DeleteItem
             | Self::PutItem
+            | Self::ReplaceItem
             | Self::TransactWriteItems
             | Self::UpdateItem => Right::Write,
             Self::CreateBackup
@@ -220,7 +233,11 @@ impl OperationName {
             | Self::UpdateGlobalTableSettings
             | Self::UpdateTable
             | Self::UpdateTimeToLive => Right::Admin,
-            Self::ExportTableToPointInTime | Self::ImportTable => Right::Operator,
+            Self::BeginChanges
+            | Self::EndChanges
+            | Self::ExportTableToPointInTime
+            | Self::GetChanges
+            | Self::ImportTable => Right::Operator,
         }
     }
 }

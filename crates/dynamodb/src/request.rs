@@ -10,11 +10,13 @@ use crate::access::Right;
 use crate::backup::{BackupArn, CreateBackup, ListBackups, UpdateContinuousBackups};
 use crate::batch::{BatchGetItem, BatchWriteItem};
 use crate::expiry::UpdateTimeToLive;
+use crate::job::changes::OnChanges;
 use crate::job::{Kind, List, NewJob};
 use crate::json::Json;
 use crate::page::ReadPage;
 use crate::partiql::{BatchExecuteStatement, ExecuteStatement, ExecuteTransaction};
 use crate::read::GetItem;
+use crate::replace::ReplaceItem;
 use crate::resource_policy::ChangePolicy;
 use crate::search::SearchVectors;
 use crate::stream::{DescribeStream, GetRecords, GetShardIterator, ListStreams};
@@ -37,6 +39,7 @@ pub enum Request<'r> {
 pub enum OnItems<'r> {
     Get(GetItem),
     Write(WriteItem),
+    Replace(Box<ReplaceItem>),
     Page(ReadPage),
     Search(SearchVectors),
     BatchGet(BatchGetItem<'r>),
@@ -91,6 +94,8 @@ pub enum OnBackups<'r> {
     BeginJob(NewJob),
     DescribeJob(Kind, (TableName, Option<JobId>)),
     ListJobs(List),
+    GetChanges(OnChanges),
+    EndChanges(OnChanges),
 }
 
 impl<'r> Request<'r> {
@@ -112,6 +117,7 @@ impl<'r> Request<'r> {
             Name::PutItem => items(I::Write(WriteItem::put(json)?)),
             Name::UpdateItem => items(I::Write(WriteItem::update(json)?)),
             Name::DeleteItem => items(I::Write(WriteItem::delete(json)?)),
+            Name::ReplaceItem => items(I::Replace(Box::new(ReplaceItem::parse(json)?))),
             Name::Query => items(I::Page(ReadPage::query(json)?)),
             Name::Scan => items(I::Page(ReadPage::scan(json)?)),
             Name::SearchVectors => items(I::Search(SearchVectors::parse(json)?)),
@@ -192,6 +198,9 @@ impl<'r> Request<'r> {
                 backups(B::BeginJob(NewJob::export(json, region, is_local)?))
             }
             Name::ImportTable => backups(B::BeginJob(NewJob::import(json, is_local)?)),
+            Name::BeginChanges => backups(B::BeginJob(NewJob::changes(json)?)),
+            Name::GetChanges => backups(B::GetChanges(OnChanges::parse(json)?)),
+            Name::EndChanges => backups(B::EndChanges(OnChanges::parse(json)?)),
             Name::DescribeExport => backups(B::DescribeJob(Export, Export.arn(json)?)),
             Name::DescribeImport => backups(B::DescribeJob(Import, Import.arn(json)?)),
             Name::ListExports => backups(B::ListJobs(List::parse(Export, json)?)),
@@ -208,6 +217,7 @@ impl OnItems<'_> {
         match self {
             Self::Get(it) => (one(&it.table), Right::Read),
             Self::Write(it) => (one(&it.table), Right::Write),
+            Self::Replace(it) => (one(it.table()), Right::Write),
             Self::Page(it) => (one(&it.table), Right::Read),
             Self::Search(it) => (one(&it.table), Right::Read),
             Self::BatchGet(it) => (it.tables().collect(), Right::Read),

@@ -60,7 +60,7 @@ pub enum LoadFrom {
         /// The table gets the writes up to this timestamp.
         time: Timestamp,
     },
-    /// The import with this id.
+    /// The job with this id: an import, or an incremental export.
     Import(String),
 }
 

@@ -33,7 +33,7 @@ pub struct Job {
     pub table: TableName,
     /// That table's id. `None` until an import has created it.
     pub table_id: Option<TableId>,
-    /// The client's name for the bucket.
+    /// The client's name for the bucket. Empty if the job has a [lease](Job::lease_millis).
     pub bucket: String,
     /// The beginning of the paths in the bucket.
     pub prefix: String,
@@ -62,7 +62,7 @@ pub struct Job {
 /// What an export writes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Export {
-    /// The archive and the time.
+    /// The archive and the time. In an incremental export, that is the start of its period.
     pub from: LoadFrom,
     /// The time, for descriptions.
     pub millis: u64,
@@ -77,6 +77,51 @@ pub struct Export {
     pub part_bytes: usize,
     /// When all data files were written.
     pub written_millis: Option<u64>,
+    /// How it differs from a full export in DynamoDB's JSON.
+    #[serde(default, skip_serializing_if = "ExportOptions::is_default")]
+    pub options: ExportOptions,
+}
+
+/// Any but the default needs [`Level::EXPORT_OPTIONS`](crate::Level::EXPORT_OPTIONS).
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExportOptions {
+    /// The files are in Amazon Ion's text.
+    pub is_ion: bool,
+    /// How the bucket must encrypt them.
+    pub encryption: Option<BucketEncryption>,
+    /// `None` for a full export.
+    pub period: Option<Period>,
+}
+
+/// The server-side encryption of S3.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum BucketEncryption {
+    /// With the bucket's own keys.
+    Aes256,
+    /// With this key of KMS, or else with the default one.
+    Kms(Option<String>),
+}
+
+/// An incremental export has the changes after the end of [`Export::millis`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Period {
+    /// It has them up to the end of this millisecond.
+    pub to_millis: u64,
+    /// Its lines also have the items as they were at its start.
+    pub has_old_images: bool,
+    /// The hidden table with the last change of each key, once it is created.
+    pub changes: Option<TableId>,
+    /// The one with the old items of these keys.
+    pub old_items: Option<TableId>,
+    /// The items in the copy from which those come.
+    pub copy_items: u64,
+    /// About so many of them were read.
+    pub read_items: u64,
+    /// Both tables are complete.
+    pub is_loaded: bool,
+    /// See [`Job::lease_millis`].
+    pub lease_millis: Option<u64>,
 }
 
 /// Recognises a list of files, which may be too long for a record.
@@ -135,6 +180,76 @@ impl Job {
     /// Whether it has not ended.
     pub fn is_running(&self) -> bool {
         self.end.is_none()
+    }
+
+    /// `None` unless it is an incremental export.
+    pub fn period(&self) -> Option<&Period> {
+        self.export.as_ref()?.options.period.as_ref()
+    }
+
+    /// Changes the period, if it has one.
+    pub fn edit_period(&mut self, edit: impl FnOnce(&mut Period)) {
+        if let Some(period) = self
+            .export
+            .as_mut()
+            .and_then(|it| it.options.period.as_mut())
+        {
+            edit(period);
+        }
+    }
+
+    /// A job with a *lease* writes no files. It keeps the changes for a client, until this time.
+    pub fn lease_millis(&self) -> Option<u64> {
+        self.period()?.lease_millis
+    }
+}
+
+impl ExportOptions {
+    /// Whether every release can write such an export.
+    pub fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// DynamoDB's `ExportFormat`.
+    pub fn format(&self) -> &'static str {
+        if self.is_ion { "ION" } else { "DYNAMODB_JSON" }
+    }
+
+    /// DynamoDB's `ExportType`.
+    pub fn kind(&self) -> &'static str {
+        match self.period {
+            Some(_) => "INCREMENTAL_EXPORT",
+            None => "FULL_EXPORT",
+        }
+    }
+}
+
+impl BucketEncryption {
+    /// DynamoDB's `S3SseAlgorithm`.
+    pub fn algorithm(&self) -> &'static str {
+        match self {
+            Self::Aes256 => "AES256",
+            Self::Kms(_) => "KMS",
+        }
+    }
+
+    /// DynamoDB's `S3SseKmsKeyId`.
+    pub fn kms_key(&self) -> Option<&str> {
+        match self {
+            Self::Aes256 => None,
+            Self::Kms(key) => key.as_deref(),
+        }
+    }
+}
+
+impl Period {
+    /// DynamoDB's `ExportViewType`.
+    pub fn view(&self) -> &'static str {
+        if self.has_old_images {
+            "NEW_AND_OLD_IMAGES"
+        } else {
+            "NEW_IMAGE"
+        }
     }
 }
 

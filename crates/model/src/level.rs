@@ -59,6 +59,8 @@ impl Level {
     pub const FORMAT_6: Self = Self(15);
     /// Routers know encrypted backups. An older one would end such a history.
     pub const BACKUP_KEYS: Self = Self::FORMAT_6;
+    /// Exports can be incremental, in Ion, or encrypted by their bucket.
+    pub const EXPORT_OPTIONS: Self = Self::FORMAT_6;
     /// The level of this version.
     pub const CURRENT: Self = Self::FORMAT_6;
     /// The level of [`LAST_RELEASE`].

@@ -12,6 +12,7 @@ use object_store::path::Path;
 use object_store::{GetOptions, GetRange, ObjectMeta, ObjectStore as _, ObjectStoreExt as _};
 
 use crate::errors::{self, Outcome};
+use crate::s3::Settings;
 use crate::waiting::in_time;
 
 /// S3 lists so many keys in a request, unless it is asked for fewer.
@@ -20,6 +21,7 @@ const MOST_KEYS: usize = 1000;
 const BYTES_PER_DELETE: u64 = 4 << 10;
 
 pub(crate) struct Bucket {
+    pub(crate) settings: Settings,
     /// The beginning of all keys: nothing, or a folder and `/`.
     root: String,
     client: AmazonS3,
@@ -31,8 +33,14 @@ pub(crate) struct Bucket {
 }
 
 impl Bucket {
-    pub(crate) fn new(root: String, client: AmazonS3, fallback: AmazonS3) -> Self {
+    pub(crate) fn new(
+        settings: Settings,
+        root: String,
+        client: AmazonS3,
+        fallback: AmazonS3,
+    ) -> Self {
         Self {
+            settings,
             root,
             client,
             fallback,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use backup::BucketEncryption;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key, Checksum};
 use object_store::client::{DnsFuture, DnsResolver};
 use object_store::{BackoffConfig, Certificate, ClientConfigKey, ClientOptions, RetryConfig};
@@ -40,6 +41,39 @@ impl DnsResolver for SharedLookUps {
     }
 }
 
+/// What a bucket was opened with.
+pub(crate) struct Settings {
+    location: String,
+    variables: BTreeMap<String, String>,
+}
+
+impl Settings {
+    /// Opens the bucket again, with this encryption in place of any that the variables name.
+    pub(crate) fn open_encrypting(
+        &self,
+        encryption: &BucketEncryption,
+    ) -> Result<Bucket, OpenError> {
+        let algorithm = match encryption {
+            BucketEncryption::Aes256 => "AES256",
+            BucketEncryption::Kms(_) => "aws:kms",
+        };
+        let key = encryption.kms_key().unwrap_or_default();
+        if !key.bytes().all(|it| it.is_ascii_graphic()) {
+            return Err(OpenError(
+                "the id of a KMS key has only ASCII, without spaces".to_owned(),
+            ));
+        }
+        let mut variables = self.variables.clone();
+        variables.retain(|name, _| !name.starts_with("AWS_SSE_"));
+        variables.insert(
+            "AWS_SERVER_SIDE_ENCRYPTION".to_owned(),
+            algorithm.to_owned(),
+        );
+        variables.insert("AWS_SSE_KMS_KEY_ID".to_owned(), key.to_owned());
+        open(&self.location, variables)
+    }
+}
+
 /// Opens `BUCKET/PREFIX`.
 pub(crate) fn open(
     location: &str,
@@ -65,7 +99,16 @@ pub(crate) fn open(
         .with_credentials(Arc::clone(client.credentials()))
         .with_checksum_algorithm(Checksum::SHA256)
         .with_config(Key::DisableBulkDelete, "true");
-    Ok(Bucket::new(prefix, client, build(fallback, needs_system)?))
+    let settings = Settings {
+        location: location.to_owned(),
+        variables,
+    };
+    Ok(Bucket::new(
+        settings,
+        prefix,
+        client,
+        build(fallback, needs_system)?,
+    ))
 }
 
 pub(crate) fn install_tls() {

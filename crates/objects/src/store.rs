@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use backup::{Entry, Page, Refusal, Store, StoreError};
+use backup::{BucketEncryption, Entry, Page, Refusal, Store, StoreError};
 use bytes::Bytes;
 
 use crate::bucket::Bucket;
@@ -176,6 +176,15 @@ impl Store for Objects {
                     .await
             }
         })
+    }
+
+    fn encrypting(&self, encryption: &BucketEncryption) -> Result<Arc<dyn Store>, StoreError> {
+        let Place::Bucket(bucket) = &self.place else {
+            return Err(StoreError("it is a directory".to_owned()));
+        };
+        let bucket = bucket.settings.open_encrypting(encryption);
+        let bucket = bucket.map_err(|error| StoreError(error.to_string()))?;
+        Ok(Self::shared(self.name.clone(), Place::Bucket(bucket)))
     }
 
     fn refusal(&self, error: &StoreError) -> Option<Refusal> {

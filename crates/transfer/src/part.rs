@@ -1,4 +1,5 @@
-//! Writes a *part*: a gzipped file with one `{"Item": …}` in DynamoDB's JSON on each line.
+//! Writes a *part*: a gzipped file with one `{"Item": …}` in DynamoDB's JSON on each line, or
+//! with the lines of another kind of export.
 
 use std::io::{self, BufWriter, Write};
 
@@ -30,6 +31,15 @@ impl<W: Write> PartWriter<W> {
         }
         self.items += 1;
         self.bytes += item.len();
+        Ok(())
+    }
+
+    /// Adds a line of another kind, which lacks only its end.
+    pub fn add_line(&mut self, line: &[u8]) -> io::Result<()> {
+        self.out.write_all(line)?;
+        self.out.write_all(b"\n")?;
+        self.items += 1;
+        self.bytes += line.len();
         Ok(())
     }
 

@@ -3,7 +3,7 @@
 //! | file | content |
 //! |---|---|
 //! | `_started` | nothing. It is written first |
-//! | `data/*.json.gz` | the [parts](crate::PartWriter) |
+//! | `data/*.json.gz`, `data/*.ion.gz` | the [parts](crate::PartWriter). Incremental exports share the folder `../data` |
 //! | `manifest-files.json` | a [`DataFile`] on each line |
 //! | `manifest-summary.json` | a [`Summary`]. It is written last |
 //! | `manifest-files.md5`, `manifest-summary.md5` | the checksums of the manifests, in Base64 |
@@ -13,6 +13,7 @@ use std::io::{self, Read};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use md5::{Digest as _, Md5};
+use model::job::ExportOptions;
 use serde::{Deserialize, Serialize};
 
 /// The name of the file that is written first.
@@ -31,6 +32,8 @@ pub struct Summary {
     pub item_count: u64,
     pub output_format: Option<String>,
     pub export_type: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub output_view: Option<String>,
     #[serde(flatten, skip_deserializing)]
     pub details: Details,
 }
@@ -45,7 +48,12 @@ pub struct Details {
     pub start_time: String,
     pub end_time: String,
     pub table_id: String,
-    pub export_time: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub export_time: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub export_from_time: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub export_to_time: Option<String>,
     pub s3_bucket: String,
     pub s3_prefix: Option<String>,
     pub s3_sse_algorithm: Option<String>,
@@ -76,13 +84,18 @@ pub fn folder(prefix: &str, id: &str) -> String {
 
 impl DataFile {
     /// Names a part after its content. So a second writer can't replace it with other bytes.
-    pub fn new(folder: &str, content: &[u8], item_count: u64) -> Self {
+    pub fn new(folder: &str, options: &ExportOptions, content: &[u8], item_count: u64) -> Self {
         let digest: [u8; 16] = Md5::digest(content).into();
         let name = hex(digest);
+        let start = match folder.rsplit_once('/').filter(|_| options.period.is_some()) {
+            Some((shared, job)) => format!("{shared}/{DATA}/{job}-"),
+            None => format!("{folder}/{DATA}/"),
+        };
+        let format = if options.is_ion { "ion" } else { "json" };
         Self {
             item_count,
             md5_checksum: Some(BASE64_STANDARD.encode(digest)),
-            data_file_s3_key: format!("{folder}/{DATA}/{name}.json.gz"),
+            data_file_s3_key: format!("{start}{name}.{format}.gz"),
             etag: Some(name),
         }
     }
@@ -102,10 +115,11 @@ impl DataFile {
     }
 }
 
-/// The paths and contents of the manifests of a full export, in the order in which to write them.
+/// The paths and contents of the manifests of an export, in the order in which to write them.
 pub fn manifests(
     folder: &str,
     table_arn: String,
+    options: &ExportOptions,
     details: Details,
     files: &[DataFile],
 ) -> io::Result<[(String, Vec<u8>); 4]> {
@@ -115,13 +129,18 @@ pub fn manifests(
         list.push(b'\n');
     }
     let path = |name: &str| format!("{folder}/{name}");
+    let period = options.period.as_ref();
+    let encryption = options.encryption.as_ref();
     let summary = serde_json::to_vec(&Summary {
         table_arn,
         item_count: files.iter().map(|file| file.item_count).sum(),
-        output_format: Some("DYNAMODB_JSON".to_owned()),
-        export_type: Some("FULL_EXPORT".to_owned()),
+        output_format: Some(options.format().to_owned()),
+        export_type: Some(options.kind().to_owned()),
+        output_view: period.map(|it| it.view().to_owned()),
         details: Details {
-            version: "2020-06-30",
+            version: period.map_or("2020-06-30", |_| "2023-08-01"),
+            s3_sse_algorithm: encryption.map(|it| it.algorithm().to_owned()),
+            s3_sse_kms_key_id: encryption.and_then(|it| it.kms_key()).map(str::to_owned),
             manifest_files_s3_key: path(FILES),
             ..details
         },
@@ -155,12 +174,18 @@ mod tests {
         part.add(br#"{"id":{"S":"a"}}"#).unwrap();
         let (content, items) = part.finish().unwrap();
         let folder = folder("", "1");
-        let file = DataFile::new(&folder, &content, items);
+        let file = DataFile::new(&folder, &ExportOptions::default(), &content, items);
         let bucket = tempfile::tempdir().unwrap();
         let data = bucket.path().join(&file.data_file_s3_key);
         fs::create_dir_all(data.parent().unwrap()).unwrap();
         fs::write(&data, content).unwrap();
-        let manifests = manifests(&folder, "table/t".into(), Details::default(), &[file]);
+        let manifests = manifests(
+            &folder,
+            "table/t".into(),
+            &ExportOptions::default(),
+            Details::default(),
+            &[file],
+        );
         for (path, content) in manifests.unwrap() {
             fs::write(bucket.path().join(path), content).unwrap();
         }
@@ -172,10 +197,16 @@ mod tests {
 
     #[test]
     fn checksums_are_written_as_in_dynamodb() {
-        let [(_, of_no_files), ..] =
-            manifests("f", String::new(), Details::default(), &[]).unwrap();
+        let [(_, of_no_files), ..] = manifests(
+            "f",
+            String::new(),
+            &ExportOptions::default(),
+            Details::default(),
+            &[],
+        )
+        .unwrap();
         assert_eq!(of_no_files, b"1B2M2Y8AsgTpgAmY7PhCfg==");
-        let file = DataFile::new(&folder("a/b/", "1"), b"", 0);
+        let file = DataFile::new(&folder("a/b/", "1"), &ExportOptions::default(), b"", 0);
         assert_eq!(file.md5_checksum.unwrap(), "1B2M2Y8AsgTpgAmY7PhCfg==");
         assert_eq!(
             file.data_file_s3_key,

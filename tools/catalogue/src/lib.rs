@@ -2044,6 +2044,24 @@ catalogue! {
         needs: "a forged plain catalogue",
         caught_by: Test("router"),
     }
+    PartialKeyFilter "partial-key-filter" {
+        mistake: "An incremental export restores the old items of only some changed keys.",
+        violates: "each old image is the item at the start of the period",
+        needs: "two updates in a period",
+        caught_by: Test("router"),
+    }
+    PeriodSkipsItsStart "period-skips-its-start" {
+        mistake: "An incremental export leaves out the first millisecond of its period.",
+        violates: "a full export and its chain equal the next full export",
+        needs: "a write in that millisecond",
+        caught_by: Test("router"),
+    }
+    ReplaceWithoutCondition "replace-without-condition" {
+        mistake: "`ReplaceItem` writes although the item may have changed since its read.",
+        violates: "an undo overwrites no later write",
+        needs: "a write between the two",
+        caught_by: Test("router"),
+    }
     GcTakesUnreadableFile "gc-takes-unreadable-file" {
         mistake: "Garbage collection deletes an old change file that it can't read.",
         violates: "every offered time and backup can be restored",

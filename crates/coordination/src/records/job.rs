@@ -8,10 +8,18 @@ use crate::tree::Node;
 
 /// Keeps older controllers from continuing an import whose items they would number differently.
 const WIDE_IMPORT_FORMAT: u32 = 2;
+/// Keeps older routers from taking an export with options for a full one in JSON.
+const EXPORT_OPTIONS_FORMAT: u32 = 3;
 
 impl Record for Job {
     fn encode(&self) -> Bytes {
-        let format = if self.is_wide && self.is_running() {
+        let format = if self
+            .export
+            .as_ref()
+            .is_some_and(|it| !it.options.is_default())
+        {
+            EXPORT_OPTIONS_FORMAT
+        } else if self.is_wide && self.is_running() {
             WIDE_IMPORT_FORMAT
         } else {
             FORMAT
@@ -20,7 +28,7 @@ impl Record for Job {
     }
 
     fn decode_content(data: &[u8]) -> Result<Self, RecordFault> {
-        from_json_up_to(WIDE_IMPORT_FORMAT, data)
+        from_json_up_to(EXPORT_OPTIONS_FORMAT, data)
     }
 
     fn belongs_to(&self, node: &Node) -> bool {

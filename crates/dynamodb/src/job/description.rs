@@ -1,10 +1,11 @@
 //! Describes and lists jobs.
 
 use model::TableName;
-use model::job::{Job, JobId, Outcome};
+use model::job::{BucketEncryption, Job, JobId, Outcome};
 use serde_json::{Value, json};
 
 use super::Kind;
+use super::period::SPECIFICATION;
 use crate::backup::{pick, seconds};
 use crate::json::Json;
 use crate::table::{arn_in, uuid};
@@ -72,9 +73,28 @@ fn description(job: &Job, region: Region<'_>) -> Value {
         job.end.as_ref().map(|end| seconds(end.millis)).into(),
     );
     if let Some(export) = &job.export {
-        set("ExportTime", seconds(export.millis));
-        set("ExportFormat", "DYNAMODB_JSON".into());
-        set("ExportType", "FULL_EXPORT".into());
+        let options = &export.options;
+        set("ExportFormat", options.format().into());
+        set("ExportType", options.kind().into());
+        set(
+            "S3SseAlgorithm",
+            options
+                .encryption
+                .as_ref()
+                .map(BucketEncryption::algorithm)
+                .into(),
+        );
+        if let Some(period) = &options.period {
+            let specification = json!({
+                "ExportFromTime": seconds(export.millis),
+                "ExportToTime": seconds(period.to_millis),
+                "ExportViewType": period.view(),
+            });
+            set(SPECIFICATION, specification);
+            members.remove("ExportTime");
+        } else {
+            set("ExportTime", seconds(export.millis));
+        }
     } else {
         let progress = &job.progress;
         set("ProcessedItemCount", progress.items.into());
@@ -149,6 +169,7 @@ impl List {
         };
         let mut jobs = jobs.filter(|job| {
             Kind::of(job) == self.kind
+                && job.lease_millis().is_none()
                 && self.table.as_ref().is_none_or(|table| *table == job.table)
                 && self.before.is_none_or(|before| job.id < before)
         });

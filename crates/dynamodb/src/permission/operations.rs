@@ -44,6 +44,7 @@ fn of_items(operation: Name, request: &OnItems<'_>) -> Vec<Need> {
     let (needs, capacity) = match request {
         OnItems::Get(it) => (vec![get(it)], it.capacity),
         OnItems::Write(it) => (vec![write(it)], it.wanted.capacity),
+        OnItems::Replace(it) => (vec![get(&it.get), write(&it.write)], it.get.capacity),
         OnItems::Page(it) => (vec![on_items::page(it)], it.capacity),
         OnItems::BatchGet(it) => (on_items::batch_get(it), it.capacity),
         OnItems::BatchWrite(it) => (on_items::batch_write(it), it.wanted.capacity),
@@ -106,6 +107,9 @@ fn of_backups(operation: Name, request: &OnBackups<'_>) -> Vec<Need> {
     use OnBackups as On;
     let on = |table: &model::TableName| Need::of_table(operation, table.clone());
     let list = |table| Need::list(operation, table);
+    let export = |table: &model::TableName| {
+        Need::of_table(Name::ExportTableToPointInTime, table.clone()).about(Subject::Source)
+    };
     vec![match request {
         On::Create(it) => return it.tables.iter().map(on).collect(),
         On::Delete(arn) | On::Describe(arn) => of_backup(operation, arn),
@@ -113,7 +117,8 @@ fn of_backups(operation: Name, request: &OnBackups<'_>) -> Vec<Need> {
         On::UpdateRecovery(it) => on(&it.table),
         On::DescribeRecovery(table) => on(table),
         On::Restore(restore) => return of_restore(operation, restore),
-        On::BeginJob(it) if it.kind == Kind::Export => on(&it.table).about(Subject::Source),
+        On::BeginJob(it) if it.kind == Kind::Export => export(&it.table),
+        On::GetChanges(it) | On::EndChanges(it) => export(&it.table),
         On::BeginJob(it) => on(&it.table),
         On::DescribeJob(kind, (table, id)) => {
             // No job has an id that can't be read.

@@ -85,7 +85,10 @@ fn known_action(action: &str) -> Result<(&'static str, Right), String> {
         Some((service, name)) if service.eq_ignore_ascii_case("dynamodb") => name,
         _ => action,
     };
-    let operations = Name::ALL.iter().map(|it| (it.name(), it.right()));
+    let operations = Name::ALL
+        .iter()
+        .filter(|it| !it.is_own())
+        .map(|it| (it.name(), it.right()));
     let mut actions = operations.chain(OTHER_ACTIONS);
     let found = actions.find(|(known, _)| known.eq_ignore_ascii_case(name));
     let instead = match found {

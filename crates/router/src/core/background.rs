@@ -19,10 +19,12 @@
 //! | [`shards`] | sends to the present shards of a table |
 //! | [`changes`] | reads and settles their change logs |
 //! | [`reader`] | reads all items of a table |
+//! | [`cursor`] | reads them one by one, with their keys |
 //! | [`loader`] | fills a table that does not serve yet |
 
 pub(crate) mod backoff;
 pub(crate) mod changes;
+pub(crate) mod cursor;
 pub(crate) mod encryption;
 pub(crate) mod key_record;
 pub(crate) mod loader;

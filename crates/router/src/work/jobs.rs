@@ -8,19 +8,25 @@
 //! |---|---|
 //! | [`record`] | adds, reads and changes the records of jobs |
 //! | [`export`] | restores a table into a hidden one, and writes that to the bucket |
+//! | [`period`] | finds the changes for an incremental export |
+//! | [`lease`] | keeps those for a client, in place of writing them |
+//! | [`packer`] | turns items or changes into files |
 //! | [`import`] | creates a table, and loads the bucket's files into it |
 //! | [`bucket`] | repeats the requests to a bucket for a while |
 
-mod bucket;
+pub(crate) mod bucket;
 mod export;
 pub(crate) mod import;
+pub(crate) mod lease;
+mod packer;
+pub(crate) mod period;
 pub(crate) mod record;
 
 use std::sync::Arc;
 
 use api::Reason;
-use model::job::{End, Job, JobId, Outcome};
-use model::{LoadFrom, Table, TableId, TableState};
+use model::job::{End, Export, Job, JobId, Outcome};
+use model::{Features, LoadFrom, Table, TableId, TableSettings, TableState};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tracing::info;
 
@@ -79,7 +85,11 @@ fn reporter<'a>(admin: &'a Admin, job: &Job) -> Reporter<'a> {
 
 /// What `status` calls a job.
 pub(crate) fn title(job: &Job) -> String {
-    let kind = job.export.as_ref().map_or("Import", |_| "Export");
+    let kind = match &job.export {
+        Some(_) if job.lease_millis().is_some() => "The list of changes",
+        Some(_) => "Export",
+        None => "Import",
+    };
     format!("{kind} {} of table {}", job.id, job.table)
 }
 
@@ -101,7 +111,9 @@ pub(crate) async fn work(admin: &Admin, id: JobId, turns: &Semaphore) {
     };
     let reporter = reporter(admin, &job);
     // The routers with the bucket may only be restarting. One that returns takes the job.
-    if !admin.options.export_buckets.contains_key(&job.bucket) && had_bucket(admin, &job) {
+    let lacks_bucket =
+        job.lease_millis().is_none() && !admin.options.export_buckets.contains_key(&job.bucket);
+    if lacks_bucket && had_bucket(admin, &job) {
         reporter.trouble(Some(format!("no router has bucket {}", job.bucket)));
         tokio::time::sleep(admin.options.timing.backups.job_patience).await;
     }
@@ -126,6 +138,9 @@ pub(crate) async fn work(admin: &Admin, id: JobId, turns: &Semaphore) {
 async fn attempt(admin: &Admin, id: JobId, work: &Work<'_>) -> Result<(), Stop> {
     let job = advance(admin, id, |_| {}).await?;
     match &job.export {
+        Some(export) if job.lease_millis().is_some() => {
+            lease::attempt(admin, &job, export, work).await
+        }
         Some(export) => export::attempt(admin, &job, export, work).await,
         None => import::attempt(admin, job, work).await,
     }
@@ -160,6 +175,28 @@ async fn create(
         }
         Err(error) => Err(error.into()),
     }
+}
+
+/// Creates a hidden table for an export.
+async fn create_hidden(
+    admin: &Admin,
+    job: &Job,
+    export: &Export,
+    from: LoadFrom,
+) -> Result<TableId, Stop> {
+    let id = TableId(rand::random());
+    let table = NewTable {
+        id: Some(id),
+        name: Table::export_table_name(job.id, id),
+        shards: Some(export.shards),
+        replicas: None,
+        settings: TableSettings {
+            schema: export.schema.clone(),
+            ..TableSettings::default()
+        },
+        features: Features::default(),
+    };
+    create(admin, job, table, from).await
 }
 
 /// Waits until a table meets a condition. Fails if it is deleted.

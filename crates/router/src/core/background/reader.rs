@@ -6,7 +6,8 @@ use bytes::Bytes;
 use environment::join_all;
 use futures::TryFutureExt as _;
 use model::{
-    Consistency, HashRange, Key, KeyHash, Operation, Read, Response, Scan, Select, TableId, limits,
+    Consistency, HashRange, Key, KeyHash, Operation, Page, Read, Response, Scan, Select, TableId,
+    limits,
 };
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -21,11 +22,14 @@ const FILL: f64 = 0.7;
 /// Fewer partitions don't tell how many bytes the next hashes have.
 const LEAST_PARTITIONS: usize = 4;
 
+/// A page begins at this hash, or after this key.
+pub(super) type Start = (u64, Option<Key>);
+
 /// Reads a table's items in pieces.
 #[derive(Clone)]
 pub(crate) struct Reader {
-    /// The next page begins at this hash, or after this key. `None` at the end of the table.
-    next: Option<(u64, Option<Key>)>,
+    /// `None` at the end of the table.
+    next: Option<Start>,
     items: u64,
     /// About so many hashes fit into a piece, if that is known.
     span: Option<u64>,
@@ -126,36 +130,10 @@ impl Reader {
         let file_bytes = admin.options.timing.backups.file_bytes;
         let (mut items, mut bytes, mut memory) = (Vec::new(), 0, 0);
         while memory < file_bytes
-            && let Some((hash, after)) = self.next.take_if(|it| it.0 <= last)
+            && let Some(start) = self.next.take_if(|it| it.0 <= last)
         {
-            let slice = shards::slice(admin).await;
-            let page_bytes = slice.bytes(file_bytes.min(limits::MAX_PAGE_BYTES));
-            let entry = shards::current(admin, table)?;
-            let Some((_, shard)) = entry.value.shard_of(KeyHash(hash)) else {
-                return Err(unexpected_response("search for a shard").into());
-            };
-            let last = last.min(shard.range.last);
-            let scan = Box::new(Scan {
-                hashes: HashRange { first: hash, last },
-                partition: None,
-                backward: false,
-                after,
-                limit: (page_bytes / ITEM_BYTES).clamp(1, 8192) as u32,
-                max_bytes: page_bytes as u32,
-                filter: None,
-                select: Select::All,
-            });
-            let read = Operation::Read(Read::Scan {
-                scan,
-                consistency: Consistency::Strong,
-            });
-            let Response::Page(page) = shards::send(admin, table, shard.number, read).await? else {
-                return Err(unexpected_response("scan").into());
-            };
-            self.next = match page.last_key {
-                Some(key) => Some((key.hash().0, Some(key))),
-                None => last.checked_add(1).map(|hash| (hash, None)),
-            };
+            let (page, next) = read_page(admin, table, start, last).await?;
+            self.next = next;
             bytes += u64::from(page.bytes);
             for (key, item) in page.items {
                 memory += ITEM_BYTES + key.bytes() + item.value.len();
@@ -177,4 +155,43 @@ impl Reader {
             self,
         ))
     }
+}
+
+/// Reads one page, at most up to the hash `last`. Also returns where the next one begins.
+pub(super) async fn read_page(
+    admin: &Admin,
+    table: TableId,
+    (hash, after): Start,
+    last: u64,
+) -> Result<(Page, Option<Start>), Error> {
+    let file_bytes = admin.options.timing.backups.file_bytes;
+    let slice = shards::slice(admin).await;
+    let page_bytes = slice.bytes(file_bytes.min(limits::MAX_PAGE_BYTES));
+    let entry = shards::current(admin, table)?;
+    let Some((_, shard)) = entry.value.shard_of(KeyHash(hash)) else {
+        return Err(unexpected_response("search for a shard").into());
+    };
+    let last = last.min(shard.range.last);
+    let scan = Box::new(Scan {
+        hashes: HashRange { first: hash, last },
+        partition: None,
+        backward: false,
+        after,
+        limit: (page_bytes / ITEM_BYTES).clamp(1, 8192) as u32,
+        max_bytes: page_bytes as u32,
+        filter: None,
+        select: Select::All,
+    });
+    let read = Operation::Read(Read::Scan {
+        scan,
+        consistency: Consistency::Strong,
+    });
+    let Response::Page(page) = shards::send(admin, table, shard.number, read).await? else {
+        return Err(unexpected_response("scan").into());
+    };
+    let next = match page.last_key.clone() {
+        Some(key) => Some((key.hash().0, Some(key))),
+        None => last.checked_add(1).map(|hash| (hash, None)),
+    };
+    Ok((page, next))
 }

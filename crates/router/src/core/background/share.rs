@@ -204,7 +204,7 @@ fn longest_keep(policies: impl Iterator<Item = BackupPolicy>) -> Option<u64> {
 
 /// An import has no table at first, so jobs have keys of their own.
 pub(crate) fn of_job(job: &Job) -> Demand {
-    let mut needs = vec![bucket(&job.bucket)];
+    let mut needs = Vec::from_iter(job.lease_millis().is_none().then(|| bucket(&job.bucket)));
     needs.extend(job.export.as_ref().map(|_| STORE.to_owned()));
     Demand {
         key: (job.id.millis << 32) | u64::from(job.id.random),

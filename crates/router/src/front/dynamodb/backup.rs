@@ -35,7 +35,7 @@ impl Service {
     ) -> Result<Vec<u8>, Failure> {
         let (call, region) = (context.call, context.region);
         let response = async {
-            match request {
+            let text = match request {
                 OnBackups::Create(new) => self.create_backup(new, region, call).await,
                 OnBackups::Delete(arn) => self.delete_backup(arn, region, call).await,
                 OnBackups::Describe(arn) => {
@@ -60,12 +60,14 @@ impl Service {
                     region,
                 )),
                 OnBackups::ListJobs(list) => self.list_jobs(list, region, call).await,
-            }
+                OnBackups::GetChanges(it) => return self.get_changes(it, sources, call).await,
+                OnBackups::EndChanges(it) => self.end_changes(it, call).await,
+            };
+            text.map(String::into_bytes)
         };
         let late = "the backup store or the cluster does not answer in time";
         let response = timeout_at(call.deadline, response).await;
-        let response = response.map_err(|_| backups::Error::Delayed(late.to_owned()))?;
-        Ok(response?.into_bytes())
+        response.map_err(|_| backups::Error::Delayed(late.to_owned()))?
     }
 
     /// The right to administer all these tables.

@@ -1,5 +1,8 @@
 //! Operations on exports and imports.
 
+mod changes;
+mod source;
+
 use ::dynamodb::access::Right;
 use ::dynamodb::job::{self as protocol, Kind, List, NewJob};
 use ::dynamodb::permission::Need;
@@ -15,11 +18,13 @@ use super::error::Failure;
 use crate::core::admin::Admin;
 use crate::core::background::backoff::Backoff;
 use crate::core::database::call::Call;
-use crate::work::backups;
-use crate::work::backups::restore::{self, Point};
+use crate::work::jobs::bucket::cant_encrypt;
 use crate::work::jobs::record::{self, Added, MAX_RUNNING};
 
 pub(super) fn described(job: &Job, region: Region<'_>) -> String {
+    if job.lease_millis().is_some() {
+        return protocol::changes::status(job).to_string();
+    }
     let folder = s3::folder(&job.prefix, &job.id.to_string());
     protocol::describe(job, &format!("{folder}/{}", s3::SUMMARY), region)
 }
@@ -34,12 +39,18 @@ impl Service {
         let admin = self
             .database
             .admin(call, Some(&new.table), Right::Operator)?;
+        check_encryption(admin, &mut new);
         if let Some(unsupported) = new.unsupported.take() {
             // No job has such parameters, so a known token was used with others.
             let known = record::repeated(admin, &record::all(admin).await?, &new);
             return Err(known.map_or(unsupported, |_| new.kind.conflict()).into());
         }
         admin.check_level(new.level, call.deadline).await?;
+        if new.has_options() {
+            admin
+                .check_level(Level::EXPORT_OPTIONS, call.deadline)
+                .await?;
+        }
         if new.is_wide {
             match admin.check_level(Level::LASTING_CLOSE, call.deadline).await {
                 Err(older) if older.reason == Reason::InvalidRequest && !new.is_csv => {
@@ -50,19 +61,19 @@ impl Service {
         }
         let new = &new;
         // The table comes first: if an earlier attempt has created it, the jobs show that attempt.
-        let exists = self.find(call, &new.table, Right::Admin).await?.is_some();
+        let table = self.find(call, &new.table, Right::Admin).await?;
         let jobs = record::all(admin).await?;
-        let added = match (record::repeated(admin, &jobs, new), new.kind, exists) {
+        let added = match (record::repeated(admin, &jobs, new), new.kind, table) {
             (Some(added), ..) => added,
-            (None, Kind::Import, true) => Added::NameTaken,
-            (None, Kind::Import, false) => record::add(admin, jobs, new, None).await?,
-            (None, Kind::Export, false) => {
+            (None, Kind::Import, Some(_)) => Added::NameTaken,
+            (None, Kind::Import, None) => record::add(admin, jobs, new, None).await?,
+            (None, Kind::Export, None) => {
                 return Err(protocol::table_not_found(new).into());
             }
-            (None, Kind::Export, true) => {
-                let point = point(admin, new, call.deadline).await?;
-                self.judge_archive(call, sources, &point)?;
-                record::add(admin, jobs, new, Some(&point)).await?
+            (None, Kind::Export, Some(table)) => {
+                let source = source::choose(admin, new, &table.value, call.deadline).await?;
+                self.judge_archive(call, sources, &source.point)?;
+                record::add(admin, jobs, new, Some(&source)).await?
             }
         };
         match added {
@@ -95,7 +106,9 @@ impl Service {
     ) -> Result<Job, Failure> {
         let admin = self.database.admin(call, Some(&table), Right::Read)?;
         let job = record::find(admin, id.ok_or_else(|| kind.not_found())?).await?;
-        let job = job.filter(|job| job.table == table && Kind::of(job) == kind);
+        let job = job.filter(|job| {
+            job.table == table && Kind::of(job) == kind && job.lease_millis().is_none()
+        });
         Ok(job.ok_or_else(|| kind.not_found())?)
     }
 
@@ -115,14 +128,26 @@ impl Service {
     }
 }
 
-async fn point(admin: &Admin, new: &NewJob, deadline: Instant) -> Result<Point, Failure> {
-    let point = restore::at_time(admin, &new.table, new.at, deadline).await;
-    point.map_err(|error| match error {
-        backups::Error::InvalidTime(message) => {
-            Error::new(Exception::InvalidExportTime, message).into()
-        }
-        error => error.into(),
-    })
+/// Refuses an encryption that the bucket can't give. `local` promises nothing, and takes it for a
+/// directory, so that deployment code runs.
+fn check_encryption(admin: &Admin, new: &mut NewJob) {
+    let bucket = admin.options.export_buckets.get(&new.bucket);
+    let Some((bucket, encryption)) = bucket.zip(new.encryption.as_ref()) else {
+        return;
+    };
+    let is_local = admin
+        .options
+        .dynamodb
+        .as_ref()
+        .is_some_and(|it| it.is_local);
+    if is_local && bucket.is_directory() {
+        new.encryption = None;
+    } else if let Err(why) = bucket.encrypting(encryption) {
+        new.unsupported.get_or_insert(Error::new(
+            Exception::Validation,
+            cant_encrypt(&new.bucket, &why),
+        ));
+    }
 }
 
 /// Waits until a router has created the table of an import, because clients describe it next.

@@ -2,7 +2,7 @@
 
 use ::dynamodb::table::inherit::{Omission, Pending};
 use async_trait::async_trait;
-use backup::Target;
+use backup::{Folder, Target};
 use futures::TryFutureExt as _;
 use model::{Archive, ArchiveId, IndexWrite, Table, TableId, Timestamp};
 use tokio::time::Instant;
@@ -72,13 +72,17 @@ async fn attempt(
         }
         Err(Error::Archive(damage)) if damage.is_damage() => {
             warn!(%table, %damage, "a restore has failed");
-            // The store may be read-only, or the archive deleted.
-            if folder.manifest(copy).await.is_ok() {
-                drop(folder.suspect(copy, &damage).await);
-            }
+            suspect(&folder, copy, &damage).await;
             fail(admin, table, &damage.to_string()).await
         }
         Err(error) => Err(error),
+    }
+}
+
+/// Makes later restores prefer other copies, unless the store is read-only or the archive is deleted.
+pub(crate) async fn suspect(folder: &Folder, copy: u64, damage: &backup::Error) {
+    if folder.manifest(copy).await.is_ok() {
+        drop(folder.suspect(copy, damage).await);
     }
 }
 

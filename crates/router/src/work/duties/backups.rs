@@ -69,7 +69,9 @@ fn duties(table: &Table) -> impl Iterator<Item = Duty> {
     let loading = backups
         .loading
         .iter()
-        .filter(move |it| can_load && it.failure.is_none());
+        .filter(move |it| can_load && it.failure.is_none())
+        // An incremental export fills its own tables.
+        .filter(|it| table.export().is_none() || matches!(it.from, LoadFrom::Archive { .. }));
     let ending = backups.continuous().filter(|_| table.stores_last_writes());
     archives
         .map(|it| Duty::Archive(it.id))

@@ -2,6 +2,7 @@
 //! That ends the job.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use backup::{Entry, Refusal, Store, StoreError};
 use bytes::Bytes;
@@ -18,7 +19,7 @@ const MAX_FILES: usize = 1_000_000;
 
 pub(super) struct Bucket<'a> {
     name: &'a str,
-    store: &'a dyn Store,
+    store: Arc<dyn Store>,
     timing: &'a BackupTiming,
     reporter: Reporter<'a>,
 }
@@ -32,9 +33,19 @@ impl<'a> Bucket<'a> {
             );
             return Err(Stop::failed("S3NoSuchBucket", message));
         };
+        let store = match job
+            .export
+            .as_ref()
+            .and_then(|it| it.options.encryption.as_ref())
+        {
+            Some(encryption) => store
+                .encrypting(encryption)
+                .map_err(|why| Stop::failed("S3AccessDenied", cant_encrypt(name, &why)))?,
+            None => Arc::clone(store),
+        };
         Ok(Self {
             name,
-            store: &**store,
+            store,
             timing: &admin.options.timing.backups,
             reporter: reporter(admin, job),
         })
@@ -95,6 +106,12 @@ impl<'a> Bucket<'a> {
         };
         self.reporter.retry(attempt).await
     }
+}
+
+pub(crate) fn cant_encrypt(bucket: &str, why: &StoreError) -> String {
+    format!(
+        "bucket {bucket} can't encrypt the files, because {why}: correct or leave out S3SseAlgorithm and S3SseKmsKeyId"
+    )
 }
 
 fn refused(refusal: Refusal, reason: &str) -> Stop {

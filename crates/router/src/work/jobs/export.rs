@@ -1,36 +1,25 @@
 //! An export: restores the table into a hidden one, and writes that to the bucket in DynamoDB's
-//! layout. The controller deletes the hidden table when the job has ended.
+//! layout. The controller deletes the hidden table when the job has ended. An incremental export has
+//! [its own tables](period).
 //!
 //! The hidden table does not change, and the files are cut by their items alone. So every attempt
 //! writes the same files.
 
-use std::io;
-
-use ::dynamodb::item_file;
 use ::dynamodb::time::utc;
 use bytes::Bytes;
 use model::job::{Export, Job};
-use model::{Features, LoadFrom, Table, TableId, TableSettings, TableState};
+use model::{LoadFrom, Table, TableId, TableState};
 use tokio::time::{Instant, sleep};
-use transfer::PartWriter;
-use transfer::s3::{self, DataFile, Details};
+use transfer::s3::{self, Details};
 
 use super::bucket::Bucket;
-use super::{Stop, Work, advance, compute, create, failure, internal, until};
+use super::packer::{Lines, Packer, Written};
+use super::{Stop, Work, advance, create_hidden, failure, internal, period, until};
 use crate::core::admin::Admin;
 use crate::core::background::reader::Reader;
 use crate::core::background::reporter::Reporter;
 use crate::core::background::shards;
-use crate::core::tables::create::NewTable;
 use crate::work::backups;
-
-/// The data files of an export.
-#[derive(Default)]
-struct Written {
-    files: Vec<DataFile>,
-    /// The size of their items.
-    bytes: u64,
-}
 
 pub(super) async fn attempt(
     admin: &Admin,
@@ -45,16 +34,15 @@ pub(super) async fn attempt(
         .put(&format!("{folder}/{}", s3::STARTED), Bytes::new())
         .await?;
     let _turn = work.turn(admin, job).await;
-    let table = restore(admin, job, export, &work.reporter).await?;
-    let Written { files, bytes } = write_items(
-        admin,
-        table,
-        export.part_bytes,
-        &bucket,
-        &folder,
-        &work.reporter,
-    )
-    .await?;
+    let mut packer = Packer::new(admin, &bucket, &folder, export);
+    if job.period().is_some() {
+        let job = period::load(admin, job, export, &work.reporter).await?;
+        write_changes(admin, &job, &mut packer, &work.reporter).await?;
+    } else {
+        let table = restore(admin, job, export, &work.reporter).await?;
+        write_items(admin, table, &mut packer, &work.reporter).await?;
+    }
+    let Written { files, bytes } = packer.finish().await?;
 
     // The record fixes the time in the summary, so that it fits the checksum of any writer.
     let (now_millis, items) = (
@@ -70,18 +58,23 @@ pub(super) async fn attempt(
     .await?;
     let (export_arn, table_arn, table_id) = ::dynamodb::job::names_in_summary(&job);
     let written_millis = job.export.and_then(|it| it.written_millis);
+    let period = export.options.period.as_ref();
     let details = Details {
         export_arn,
         start_time: utc(job.id.millis),
         end_time: utc(written_millis.unwrap_or(now_millis)),
         table_id: table_id.unwrap_or_default(),
-        export_time: utc(export.millis),
+        export_time: period.is_none().then(|| utc(export.millis)),
+        export_from_time: period.map(|_| utc(export.millis)),
+        export_to_time: period.map(|it| utc(it.to_millis)),
         s3_bucket: job.bucket,
         s3_prefix: Some(job.prefix).filter(|it| !it.is_empty()),
         billed_size_bytes: bytes,
         ..Details::default()
     };
-    for (path, content) in s3::manifests(&folder, table_arn, details, &files).map_err(internal)? {
+    for (path, content) in
+        s3::manifests(&folder, table_arn, &export.options, details, &files).map_err(internal)?
+    {
         bucket.put(&path, content.into()).await?;
     }
     Ok(())
@@ -105,22 +98,9 @@ async fn restore(
         .filter(is_ours)
         .map(|it| it.id)
         .min();
-    let id = if let Some(id) = found {
-        id
-    } else {
-        let id = TableId(rand::random());
-        let table = NewTable {
-            id: Some(id),
-            name: Table::export_table_name(job.id, id),
-            shards: Some(export.shards),
-            replicas: None,
-            settings: TableSettings {
-                schema: export.schema.clone(),
-                ..TableSettings::default()
-            },
-            features: Features::default(),
-        };
-        create(admin, job, table, export.from.clone()).await?
+    let id = match found {
+        Some(id) => id,
+        None => create_hidden(admin, job, export, export.from.clone()).await?,
     };
     let has_ended = |it: &Table| it.state == TableState::Available || failure(it).is_some();
     let restored = tokio::select! {
@@ -162,76 +142,49 @@ async fn store_stays_away(admin: &Admin, from: &LoadFrom, reporter: &Reporter<'_
 async fn write_items(
     admin: &Admin,
     table: TableId,
-    part_bytes: usize,
-    bucket: &Bucket<'_>,
-    folder: &str,
+    packer: &mut Packer<'_>,
     reporter: &Reporter<'_>,
-) -> Result<Written, Stop> {
-    let (mut reader, mut written) = (Reader::new(), Written::default());
-    let mut packer = Packer {
-        folder: folder.to_owned(),
-        part_bytes,
-        open: PartWriter::new(Vec::new()),
-    };
+) -> Result<(), Stop> {
+    let mut reader = Reader::new();
     while !reader.is_done() {
         let read = || async {
-            let is_there =
-                || shards::current(admin, table).is_ok_and(|it| shards::has_shards(&it.value));
             match reader.clone().read(admin, table).await {
                 // A shard that is away must not cost the files so far.
-                Err(error) if is_there() => Err(error),
+                Err(error) if is_there(admin, table) => Err(error),
                 read => Ok(read),
             }
         };
         let (piece, next) = reporter.retry(read).await?;
         reader = next;
-        written.bytes += piece.bytes;
-        let is_last = reader.is_done();
-        let slice = shards::slice(admin).await;
-        let full;
-        (full, packer) = compute(admin, move || {
-            let (piece, mut packer) = (piece, packer);
-            (packer.add(&piece.items, is_last), packer)
-        })
-        .await?;
-        drop(slice);
-        for (file, content) in full.map_err(internal)? {
-            bucket.put(&file.data_file_s3_key, content.into()).await?;
-            written.files.push(file);
-        }
+        packer.add(Lines::Items(piece)).await?;
     }
-    Ok(written)
+    Ok(())
 }
 
-/// Turns items into data files.
-struct Packer {
-    folder: String,
-    part_bytes: usize,
-    open: PartWriter<Vec<u8>>,
-}
-
-impl Packer {
-    /// Returns the files that are complete. A full file ends only when another item follows, so
-    /// the last one is empty only for an empty table.
-    fn add(&mut self, items: &[Bytes], is_last: bool) -> io::Result<Vec<(DataFile, Vec<u8>)>> {
-        let (mut full, mut json) = (Vec::new(), Vec::new());
-        for item in items {
-            if self.open.bytes() >= self.part_bytes {
-                full.push(self.end_file()?);
+async fn write_changes(
+    admin: &Admin,
+    job: &Job,
+    packer: &mut Packer<'_>,
+    reporter: &Reporter<'_>,
+) -> Result<(), Stop> {
+    let bytes = admin.options.timing.backups.file_bytes;
+    let mut after = None;
+    loop {
+        let read = || async {
+            match period::page(admin, job, after.clone(), bytes, None).await {
+                Err(error) if period::tables(job).all(|it| is_there(admin, it)) => Err(error),
+                read => Ok(read),
             }
-            json.clear();
-            item_file::write(item, &mut json);
-            self.open.add(&json)?;
+        };
+        let page = reporter.retry(read).await?;
+        packer.add(Lines::Changes(page.changes)).await?;
+        after = page.last;
+        if after.is_none() {
+            return Ok(());
         }
-        if is_last {
-            full.push(self.end_file()?);
-        }
-        Ok(full)
     }
+}
 
-    fn end_file(&mut self) -> io::Result<(DataFile, Vec<u8>)> {
-        let part = std::mem::replace(&mut self.open, PartWriter::new(Vec::new()));
-        let (content, items) = part.finish()?;
-        Ok((DataFile::new(&self.folder, &content, items), content))
-    }
+fn is_there(admin: &Admin, table: TableId) -> bool {
+    shards::current(admin, table).is_ok_and(|it| shards::has_shards(&it.value))
 }

@@ -4,7 +4,7 @@ use ::dynamodb::job::{Kind, NewJob};
 use api::Error;
 use coordination::registry::{self, Jobs};
 use model::LoadFrom;
-use model::job::{Export, Job, JobId, Progress};
+use model::job::{Export, ExportOptions, Job, JobId, Period, Progress};
 
 use crate::core::admin::Admin;
 use crate::core::background::share;
@@ -71,12 +71,19 @@ pub(crate) fn repeated(admin: &Admin, jobs: &Jobs, new: &NewJob) -> Option<Added
     })
 }
 
-/// Records a job. An export has the `point` that it writes.
+/// What an export reads.
+pub(crate) struct Source {
+    /// Its time, or the start of its period.
+    pub(crate) point: Point,
+    pub(crate) period: Option<Period>,
+}
+
+/// Records a job. An export has a `source`.
 pub(crate) async fn add(
     admin: &Admin,
     mut jobs: Jobs,
     new: &NewJob,
-    point: Option<&Point>,
+    source: Option<&Source>,
 ) -> Result<Added, Error> {
     let job = Job {
         id: JobId {
@@ -84,12 +91,12 @@ pub(crate) async fn add(
             random: rand::random(),
         },
         table: new.table.clone(),
-        table_id: point.map(|point| point.archive.table),
+        table_id: source.map(|it| it.point.archive.table),
         bucket: new.bucket.clone(),
         prefix: new.prefix.clone(),
         token: new.token.clone(),
         request: new.request.clone(),
-        export: point.map(|point| export(admin, new, point)),
+        export: source.map(|it| export(admin, new, it)),
         files: None,
         is_wide: new.is_wide,
         had_bucket: share::anyone_has_bucket(admin, &new.bucket),
@@ -132,7 +139,7 @@ fn refusal(jobs: &Jobs, new: &NewJob) -> Option<Added> {
     (running().count() >= MAX_RUNNING).then_some(Added::TooMany)
 }
 
-fn export(admin: &Admin, new: &NewJob, point: &Point) -> Export {
+fn export(admin: &Admin, new: &NewJob, Source { point, period }: &Source) -> Export {
     Export {
         from: LoadFrom::Archive {
             archive: point.archive,
@@ -145,5 +152,10 @@ fn export(admin: &Admin, new: &NewJob, point: &Point) -> Export {
         shards: point.table.shards,
         part_bytes: admin.options.timing.backups.file_bytes * PART_FILES,
         written_millis: None,
+        options: ExportOptions {
+            is_ion: new.is_ion,
+            encryption: new.encryption.clone(),
+            period: period.clone(),
+        },
     }
 }
