@@ -27,6 +27,7 @@ mod transaction;
 mod update;
 
 pub use batch::{BatchExecuteStatement, ItemPlan, Outcome};
+pub use condition::Filter;
 pub use execute::ExecuteStatement;
 pub use item::Lookup;
 pub(crate) use reach::Verb;

@@ -169,6 +169,10 @@ pub enum Command {
     Backup(commands::backup::Args),
     /// Bring tables back from a backup, or to an earlier time
     Restore(commands::restore::Args),
+    /// Print the items that have changed between two times
+    Changes(commands::changes::Args),
+    /// Undo changes of items in place, and keep later writes
+    Undo(commands::undo::Args),
     /// Copy all tables from data directories of format 1
     Migrate(commands::migrate::Args),
     /// Show routers, data nodes, and shards that can't serve

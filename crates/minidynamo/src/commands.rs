@@ -3,6 +3,7 @@
 mod attributes;
 pub mod backup;
 pub mod certs;
+pub mod changes;
 pub mod condition;
 mod confirm;
 pub mod create_table;
@@ -27,6 +28,7 @@ mod pages;
 pub mod put;
 pub mod quarantined;
 pub mod recover_shard;
+mod repeat;
 pub mod report;
 pub mod restore;
 pub mod scan;
@@ -41,6 +43,7 @@ pub mod transact_put;
 pub mod transact_write;
 pub mod transaction;
 pub mod trigger;
+pub mod undo;
 pub mod update_table;
 
 use std::ffi::OsString;

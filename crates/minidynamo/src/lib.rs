@@ -143,6 +143,12 @@ fn dispatch(cli: Cli, commit: Option<&str>) -> Result<(), Failure> {
         Command::Restore(args) => Context::run(&cli.client, async |context| {
             commands::restore::run(&args, &context).await
         }),
+        Command::Changes(args) => Context::run(&cli.client, async |context| {
+            commands::changes::run(&args, &context).await
+        }),
+        Command::Undo(args) => Context::run(&cli.client, async |context| {
+            commands::undo::run(&args, &context).await
+        }),
         Command::Migrate(args) => Context::run(&cli.client, async |context| {
             commands::migrate::run(&args, &context).await
         }),

@@ -76,7 +76,7 @@ pub(crate) fn sources(path: &Path, depth: usize, found: &mut Vec<Source>) -> Res
     Ok(())
 }
 
-fn unreadable(path: &Path, error: impl std::fmt::Display) -> Error {
+pub(crate) fn unreadable(path: &Path, error: impl std::fmt::Display) -> Error {
     Error::new(path.display(), format!("can't read it: {error}"))
 }
 
@@ -221,21 +221,32 @@ fn s3_export(path: &Path) -> Result<Source, Error> {
     if summary.output_format.as_deref() == Some("ION") {
         return Err(Error::new(file.display(), shape::ION));
     }
+    let advice = ". If you have changed it, import the folder `data`";
+    s3_parts(path, &path.join(DATA), &summary, advice)
+}
+
+/// The files in `data` that the manifest in `path` lists. `advice` ends the error for a wrong checksum.
+pub(crate) fn s3_parts(
+    path: &Path,
+    data: &Path,
+    summary: &Summary,
+    advice: &str,
+) -> Result<Source, Error> {
     let mut source = Source {
         name: summary.table_arn.rsplit('/').next().map(str::to_owned),
         ..Source::default()
     };
     for it in manifests::<DataFile>(&path.join(FILES))? {
         let name = it.data_file_s3_key.rsplit('/').next().unwrap_or_default();
-        let file = part(&path.join(DATA), name)?;
-        check_sum(&file, &it)?;
+        let file = part(data, name)?;
+        check_sum(&file, &it, advice)?;
         source.files.push((file, Some(it.item_count)));
     }
-    check_total(&file, summary.item_count, source)
+    check_total(&path.join(SUMMARY), summary.item_count, source)
 }
 
 /// The checksum is that of the gzipped file. One that was unpacked has only its count.
-fn check_sum(path: &Path, listed: &DataFile) -> Result<(), Error> {
+fn check_sum(path: &Path, listed: &DataFile, advice: &str) -> Result<(), Error> {
     let check = || {
         let (start, file) = text::peek(Box::new(File::open(path)?), 2)?;
         Ok::<_, std::io::Error>(start != text::GZIP || listed.matches(file)?)
@@ -243,8 +254,7 @@ fn check_sum(path: &Path, listed: &DataFile) -> Result<(), Error> {
     if check().map_err(|error| unreadable(path, error))? {
         return Ok(());
     }
-    let problem = "its checksum is not the one in the manifest: download it again. If you have \
-                   changed it, import the folder `data`";
+    let problem = format!("its checksum is not the one in the manifest: download it again{advice}");
     Err(Error::new(path.display(), problem))
 }
 

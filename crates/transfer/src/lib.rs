@@ -8,6 +8,7 @@
 //! the manifests in [`s3`], and [`Lines`] for files that arrive in pieces.
 
 mod assembly;
+pub mod changes;
 mod definition;
 mod documents;
 mod error;

@@ -21,6 +21,7 @@ pub(crate) struct Scanner<'a> {
     /// The number of the current line, from 1.
     pub(crate) line: u64,
     is_within_line: bool,
+    max_value_bytes: usize,
 }
 
 impl<'a> Scanner<'a> {
@@ -32,7 +33,14 @@ impl<'a> Scanner<'a> {
             end: 0,
             line: 1,
             is_within_line: false,
+            max_value_bytes: MAX_VALUE_BYTES,
         }
+    }
+
+    /// Allows values that contain this many items.
+    pub(crate) fn with_room_for(mut self, items: usize) -> Self {
+        self.max_value_bytes = items * MAX_VALUE_BYTES;
+        self
     }
 
     /// The number of lines that were read, also in part.
@@ -139,7 +147,7 @@ impl<'a> Scanner<'a> {
             if let Some(length) = end.find(self.unread()) {
                 return Ok(length);
             }
-            if self.unread().len() > MAX_VALUE_BYTES || !self.read_more()? {
+            if self.unread().len() > self.max_value_bytes || !self.read_more()? {
                 return Ok(self.unread().len());
             }
         }
@@ -163,7 +171,7 @@ impl<'a> Scanner<'a> {
     pub(crate) fn value(&self, length: usize) -> Result<&str, Problem> {
         let text = self.preview(length);
         let problem = match json::check(text) {
-            Ok(()) if text.len() == length && length <= MAX_VALUE_BYTES => return Ok(text),
+            Ok(()) if text.len() == length && length <= self.max_value_bytes => return Ok(text),
             Err(error) if !error.is_eof() => {
                 let message = error.to_string();
                 let reason = message.split(" at line ").next().unwrap_or_default();
@@ -171,7 +179,7 @@ impl<'a> Scanner<'a> {
                 let column = error.column();
                 format!("this is no JSON: {reason} at line {line}, column {column}")
             }
-            _ if length > MAX_VALUE_BYTES => "an item has more than 32 MiB of JSON".to_owned(),
+            _ if length > self.max_value_bytes => "an item has more than 32 MiB of JSON".to_owned(),
             _ if text.len() < length => {
                 let line = self.line + newlines(text.as_bytes());
                 return Err(Problem::at(line, NO_UTF_8));
@@ -194,7 +202,7 @@ impl<'a> Scanner<'a> {
                 return Ok(Some(seen + at));
             }
             seen = unread.len();
-            if seen > MAX_VALUE_BYTES {
+            if seen > self.max_value_bytes {
                 return Ok(None);
             }
             if !self.read_more()? {

@@ -57,7 +57,11 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         &["tonic", "hyper", "reqwest"],
     ),
     ("templates", &[], &["tokio", "tonic"]),
-    ("transfer", &["items", "templates"], &["tokio", "tonic"]),
+    (
+        "transfer",
+        &["items", "model", "templates"],
+        &["tokio", "tonic"],
+    ),
     (
         "triggers",
         &["dynamodb", "model", "mutants"],
@@ -180,6 +184,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
             "datanode",
             "dynamodb",
             "environment",
+            "items",
             "legacy",
             "load",
             "model",

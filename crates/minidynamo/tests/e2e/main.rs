@@ -65,6 +65,7 @@ mod transaction_edges;
 mod transactions;
 mod triggers;
 mod undecidable;
+mod undo;
 mod upgrade;
 mod vectors;
 mod zookeeper_lost;

@@ -17,7 +17,7 @@ const PAUSE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_m
 /// After this time without progress, the command asks for the reason.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(5);
 /// The exit codes for "unavailable or busy" and "outcome unknown".
-const TEMPORARY: [u8; 2] = [5, 6];
+pub(crate) const TEMPORARY: [u8; 2] = [5, 6];
 
 /// How far one piece of work is.
 #[derive(Default)]
@@ -119,7 +119,7 @@ pub(crate) async fn interruptible<T>(
 }
 
 /// It is hidden unless standard error is a terminal, and disappears when it is dropped.
-pub(super) fn bar(unit: &'static str) -> ProgressBar {
+pub(crate) fn bar(unit: &'static str) -> ProgressBar {
     let template = "{spinner} {wide_bar} {human_pos} of {human_len} {msg}, {elapsed}";
     let style = ProgressStyle::with_template(template);
     let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());

@@ -1,0 +1,69 @@
+//! The table that `undo` writes to.
+
+use client::Reason;
+use items::{KeyAttribute, KeySchema};
+use serde_json::{Value, json};
+use transfer::Schema;
+
+use crate::commands::{Context, repeat};
+use crate::failure::Failure;
+use crate::output;
+
+pub(super) struct Target {
+    pub(super) id: String,
+    pub(super) schema: KeySchema,
+    /// The attribute of its TTL, if that is on.
+    pub(super) expiry: Option<String>,
+}
+
+impl Target {
+    pub(super) async fn describe(context: &Context, name: &str) -> Result<Self, Failure> {
+        let request = json!({ "TableName": name }).to_string();
+        // A wrong address fails at once, as with other commands.
+        let described: Value =
+            repeat::parse(&context.client.dynamodb("DescribeTable", &request).await?)?;
+        let table = &described["Table"];
+        let incomplete = || {
+            Failure::new(format!(
+                "the router names no id or key of table {name}: upgrade it"
+            ))
+        };
+        let keys = Schema::of(table).keys.into_iter();
+        let mut keys = keys.map(|(name, kind)| KeyAttribute { name, kind });
+        Ok(Self {
+            id: table["TableId"].as_str().ok_or_else(incomplete)?.to_owned(),
+            schema: KeySchema {
+                partition: keys.next().ok_or_else(incomplete)?,
+                sort: keys.next(),
+            },
+            expiry: expiry(context, &request).await?,
+        })
+    }
+}
+
+async fn expiry(context: &Context, request: &str) -> Result<Option<String>, Failure> {
+    let response = repeat::call(
+        &context.client,
+        context.admin_timeout,
+        "DescribeTimeToLive",
+        request,
+    );
+    let response: Value = match response.await {
+        Err(failure) if failure.reason == Reason::PermissionDenied.as_str() => {
+            output::remark(
+                "warning: this key may not call DescribeTimeToLive, so expired items are not counted",
+            );
+            return Ok(None);
+        }
+        response => repeat::parse(&response?)?,
+    };
+    let described = &response["TimeToLiveDescription"];
+    let is_on = matches!(
+        described["TimeToLiveStatus"].as_str(),
+        Some("ENABLED" | "ENABLING")
+    );
+    Ok(described["AttributeName"]
+        .as_str()
+        .filter(|_| is_on)
+        .map(str::to_owned))
+}

@@ -1,0 +1,206 @@
+//! `changes` and `undo` survive kills, and `undo` overwrites no later write.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::process::Stdio;
+use std::time::Duration;
+
+use client::Client;
+use futures::{StreamExt as _, stream};
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
+use tokio::process::{Child, Command};
+use tokio::time::timeout;
+
+use crate::support::{BINARY, Cluster, ClusterOptions, Output, eventually};
+
+const WITHIN: Duration = Duration::from_secs(90);
+const ITEMS: usize = 300;
+/// With this much in each image, the changes fill several pages.
+const PADDING: usize = 4000;
+
+fn key(id: usize) -> Value {
+    json!({ "id": { "N": id.to_string() } })
+}
+
+/// The state of an item before the bad writes, which insert some items.
+fn good(id: usize) -> Option<&'static str> {
+    (id % 10 != 1).then_some("good")
+}
+
+fn bad(id: usize) -> Option<&'static str> {
+    (id % 10 != 2).then_some("bad")
+}
+
+async fn call(client: &Client, operation: &str, mut request: Value) -> Value {
+    request["TableName"] = "orders".into();
+    let request = request.to_string();
+    let response = eventually(operation, WITHIN, || client.dynamodb(operation, &request)).await;
+    serde_json::from_slice(&response).unwrap()
+}
+
+async fn write(client: &Client, id: usize, state: Option<&str>) {
+    let mut item = key(id);
+    if let Some(state) = state {
+        item["state"] = json!({ "S": state });
+        item["padding"] = json!({ "S": "x".repeat(PADDING) });
+        call(client, "PutItem", json!({ "Item": item })).await;
+    } else {
+        call(client, "DeleteItem", json!({ "Key": item })).await;
+    }
+}
+
+async fn state(client: &Client, id: usize) -> Option<String> {
+    let found = call(
+        client,
+        "GetItem",
+        json!({ "Key": key(id), "ConsistentRead": true }),
+    )
+    .await;
+    found["Item"]["state"]["S"].as_str().map(str::to_owned)
+}
+
+async fn states(client: &Client) -> BTreeMap<usize, Option<String>> {
+    let reads = stream::iter(0..ITEMS).map(async |id| (id, state(client, id).await));
+    reads.buffer_unordered(16).collect().await
+}
+
+async fn wait_until_undone(client: &Client, id: usize) {
+    eventually("an item is undone", WITHIN, || async {
+        let found = state(client, id).await;
+        (found.as_deref() == good(id))
+            .then_some(())
+            .ok_or(format!("{found:?}"))
+    })
+    .await;
+}
+
+fn spawn(cluster: &Cluster, routers: &[String], arguments: &[&str]) -> Child {
+    let mut command = Command::new(BINARY);
+    command
+        .args(["--output=json", "--router", &routers.join(",")])
+        .args(arguments);
+    command
+        .current_dir(cluster.directory.path())
+        .kill_on_drop(true);
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    command.spawn().unwrap()
+}
+
+async fn finish(child: Child, code: i32) -> Value {
+    let output = Output::from(
+        timeout(WITHIN, child.wait_with_output())
+            .await
+            .unwrap()
+            .unwrap(),
+    );
+    assert_eq!(output.code, code, "{output:?}");
+    serde_json::from_str(&output.stdout).unwrap_or_default()
+}
+
+/// Returns a time between the good writes and the bad ones.
+async fn fill_and_spoil(cluster: &Cluster, client: &Client) -> String {
+    let table = json!({
+        "KeySchema": [{ "AttributeName": "id", "KeyType": "HASH" }],
+        "AttributeDefinitions": [{ "AttributeName": "id", "AttributeType": "N" }],
+        "BillingMode": "PAY_PER_REQUEST",
+    });
+    call(client, "CreateTable", table).await;
+    stream::iter(0..ITEMS)
+        .for_each_concurrent(16, |id| write(client, id, good(id)))
+        .await;
+    let enabled = cluster.cli().ok(&["backup", "enable", "orders"]).await;
+    stream::iter(0..ITEMS)
+        .for_each_concurrent(16, |id| write(client, id, bad(id)))
+        .await;
+    let rest = enabled.split_once("from ").unwrap().1;
+    rest.split_once(" on").unwrap().0.to_owned()
+}
+
+/// Kills the command's only router between two pages. Returns the ids in the order of the lines.
+async fn save_changes(cluster: &mut Cluster, from: &str) -> Vec<usize> {
+    let arguments = ["changes", "orders", "--from", from, "--until=now"];
+    let mut child = spawn(cluster, &cluster.router_addresses()[..1], &arguments);
+    let mut pipe = BufReader::new(child.stdout.take().unwrap());
+    let mut text = String::new();
+    timeout(WITHIN, pipe.read_line(&mut text))
+        .await
+        .unwrap()
+        .unwrap();
+    cluster.routers[0].kill();
+    let (read, ()) = tokio::join!(
+        timeout(WITHIN, pipe.read_to_string(&mut text)),
+        cluster.start_all()
+    );
+    read.unwrap().unwrap();
+    finish(child, 0).await;
+    fs::write(cluster.directory.path().join("bad.jsonl"), &text).unwrap();
+    let lines = text
+        .lines()
+        .map(|line| serde_json::from_str::<Value>(line).unwrap());
+    lines
+        .map(|line| line["Keys"]["id"]["N"].as_str().unwrap().parse().unwrap())
+        .collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn undo_beside_writers_and_kills_keeps_later_writes_and_a_second_run_changes_nothing() {
+    let mut cluster = ClusterOptions::new(3, 0)
+        .session_timeout("3s")
+        .prepare()
+        .await;
+    let store = cluster.directory.path().join("store");
+    fs::create_dir(&store).unwrap();
+    let store = format!("--backup-store=file://{}", store.display());
+    for _ in 0..3 {
+        cluster.add_router(&[&store, "--default-shards=2"]);
+    }
+    cluster.start_all().await;
+    let routers = cluster.router_addresses();
+    let client = Client::connect(&routers[2..]).unwrap();
+    let from = fill_and_spoil(&cluster, &client).await;
+    let ids = save_changes(&mut cluster, &from).await;
+    assert_eq!(ids.len(), ITEMS);
+    let undo = |cluster: &Cluster, more: &[&str]| {
+        spawn(cluster, &routers, &[&["undo", "orders"], more].concat())
+    };
+    finish(undo(&cluster, &["bad.jsonl"]), 2).await;
+
+    // The writer stays close to the item that the command is about to undo.
+    let later: Vec<_> = ids.chunks(5).map(|group| group[4]).collect();
+    write(&client, ids[ITEMS - 1], Some("later")).await;
+    let first = undo(&cluster, &["bad.jsonl", "--yes", "--rate=150"]);
+    let writer = async {
+        for group in ids.chunks(5) {
+            wait_until_undone(&client, group[0]).await;
+            write(&client, group[4], Some("later")).await;
+        }
+    };
+    let kills = async {
+        wait_until_undone(&client, ids[50]).await;
+        cluster.routers[0].kill();
+        cluster.nodes[0].kill();
+        wait_until_undone(&client, ids[150]).await;
+        cluster.routers[1].kill();
+    };
+    tokio::join!(finish(first, 4), writer, kills);
+    let after_first = states(&client).await;
+    for (id, found) in &after_first {
+        let expected = later.contains(id).then_some("later").or(good(*id));
+        assert_eq!(found.as_deref(), expected, "item {id}");
+    }
+
+    let second = finish(undo(&cluster, &["bad.jsonl", "--yes"]), 4).await;
+    assert_eq!(second["undone"], 0);
+    assert_eq!(second["conflicts"], later.len());
+    assert_eq!(states(&client).await, after_first);
+
+    let conflicts = second["conflicts_file"].as_str().unwrap();
+    finish(undo(&cluster, &[conflicts, "--yes", "--overwrite"]), 0).await;
+    for (id, found) in states(&client).await {
+        assert_eq!(found.as_deref(), good(id), "item {id}");
+    }
+}
