@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-use backup::{MemoryStore, Refusal, Store};
+use backup::{BucketEncryption, MemoryStore, Refusal, Store};
 use objects::OpenError;
 
 fn directory(path: &Path) -> Arc<dyn Store> {
@@ -168,6 +168,21 @@ fn a_role_or_a_ca_that_would_be_ignored_is_refused() {
         ];
         let opened = objects::open_with("s3://b", variables.map(|(a, b)| (a.into(), b.into())));
         let refusal = opened.unwrap_err().to_string();
+        assert!(refusal.contains(said), "{refusal}");
+    }
+}
+
+#[test]
+fn encryption_is_refused_for_a_directory_and_with_a_bad_key() {
+    let root = tempfile::tempdir().unwrap();
+    let bucket = open("s3://b", ("", "")).unwrap();
+    for (store, key, said) in [
+        (&directory(root.path()), "key", "it is a directory"),
+        (&bucket, "two\nlines", "only ASCII"),
+        (&bucket, "schlüssel", "only ASCII"),
+    ] {
+        let encryption = BucketEncryption::Kms(Some(key.to_owned()));
+        let refusal = store.encrypting(&encryption).unwrap_err().to_string();
         assert!(refusal.contains(said), "{refusal}");
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use backup::{Refusal, Store};
+use backup::{BucketEncryption, Refusal, Store};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpListener;
 
@@ -83,5 +83,34 @@ async fn a_list_sends_its_prefix_follows_pages_and_knows_refusals() {
     ] {
         let error = store.find("in", None).await.unwrap_err();
         assert_eq!(store.refusal(&error), Some(kind), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn an_encrypting_bucket_sends_the_algorithm_and_the_key() {
+    let with_key = BucketEncryption::Kms(Some("alias/lake".to_owned()));
+    for (encryption, header) in [
+        (
+            &BucketEncryption::Aes256,
+            "x-amz-server-side-encryption: aes256\r",
+        ),
+        (
+            &BucketEncryption::Kms(None),
+            "x-amz-server-side-encryption: aws:kms\r",
+        ),
+        // The list of the signed headers ends without that of a key.
+        (
+            &BucketEncryption::Kms(None),
+            ";x-amz-server-side-encryption,",
+        ),
+        (&with_key, "x-amz-server-side-encryption: aws:kms\r"),
+        (
+            &with_key,
+            "x-amz-server-side-encryption-aws-kms-key-id: alias/lake\r",
+        ),
+    ] {
+        let store = scripted(vec![(header, 200, String::new())]).await;
+        let store = store.encrypting(encryption).unwrap();
+        store.put("a", "x".into()).await.unwrap();
     }
 }

@@ -10,6 +10,7 @@ mod fresh_indexes;
 pub(crate) mod held_names;
 mod indexes;
 mod repairs;
+mod replace;
 mod searches;
 mod splits;
 mod streams;

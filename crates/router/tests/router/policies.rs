@@ -1,5 +1,7 @@
 //! Keys with policies: every operation and route asks them, and no way leads around a tenant's limit.
 
+mod undo;
+
 use std::sync::Arc;
 
 use api::{Reason, v1};
@@ -39,6 +41,10 @@ key = [
     { id = "not-red", rights = "operator", policies = ["hide-red"], secret = "secret" },
     { id = "careful", policies = ["only-tls"], secret = "secret" },
     { id = "blue", policies = ["by-tag"], secret = "secret" },
+    { id = "projecting", policies = ["all", "deny-whole"], secret = "secret" },
+    { id = "no-put", policies = ["all", "deny-put"], secret = "secret" },
+    { id = "no-delete", policies = ["all", "deny-delete"], secret = "secret" },
+    { id = "no-export", rights = "operator", policies = ["deny-export"], secret = "secret" },
     { id = "no-tags", policies = ["all", "deny-tags"], secret = "secret" },
 ]
 "#;
@@ -49,6 +55,12 @@ fn key_files() -> KeyFiles {
     let policies = json!({
         "all": {"Effect": "Allow", "Action": all, "Resource": "*"},
         "deny": {"Effect": "Deny", "Action": all, "Resource": "*"},
+        "deny-whole": {"Effect": "Deny", "Action": "dynamodb:GetItem", "Resource": "*", "Condition": {
+            "StringNotEquals": {"dynamodb:Select": "SPECIFIC_ATTRIBUTES"},
+        }},
+        "deny-put": {"Effect": "Deny", "Action": "dynamodb:PutItem", "Resource": "*"},
+        "deny-delete": {"Effect": "Deny", "Action": "dynamodb:DeleteItem", "Resource": "*"},
+        "deny-export": {"Effect": "Deny", "Action": "dynamodb:ExportTableToPointInTime", "Resource": "*"},
         "deny-tags": {"Effect": "Deny", "Action": "dynamodb:TagResource", "Resource": "*"},
         "other-tables": {"Effect": "Allow", "Action": all, "Resource": "arn:aws:dynamodb:*:*:table/own-*"},
         "tenant": {"Effect": "Allow", "Action": "dynamodb:*", "Resource": "*", "Condition": {

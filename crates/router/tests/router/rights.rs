@@ -111,6 +111,18 @@ pub fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
             (Read, json!({"ExportArn": export, "ImportArn": import}))
         }
         "ExportTableToPointInTime" => (Operator, json!({"TableArn": arn, "S3Bucket": "bucket"})),
+        "BeginChanges" => (
+            Operator,
+            json!({"TableName": table, "FromTime": 1, "ToTime": 2}),
+        ),
+        "EndChanges" | "GetChanges" => (
+            Operator,
+            json!({"TableName": table, "ChangesId": "01000000000000-00000000"}),
+        ),
+        "ReplaceItem" => (
+            Write,
+            json!({"TableName": table, "TableId": "other", "Key": key}),
+        ),
         "ImportTable" => {
             let request = json!({
                 "S3BucketSource": {"S3Bucket": "bucket"},

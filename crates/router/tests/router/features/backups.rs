@@ -5,6 +5,7 @@ mod inherited;
 mod keys;
 mod large;
 mod lost;
+mod periods;
 mod retention;
 mod schedules;
 mod shares;

@@ -1,0 +1,156 @@
+//! `ReplaceItem`
+
+use std::sync::Arc;
+
+use model::Command;
+
+use super::*;
+use crate::support::relay::{Fate, Relay};
+
+const KEY: &str = "p=a s=a";
+const BAD: Option<&str> = Some("p=a s=a v=bad");
+const GOOD: Option<&str> = Some("p=a s=a v=good");
+const LATER: Option<&str> = Some("p=a s=a v=later");
+
+/// Stores this item, or none.
+async fn store(router: &Client, stored: Option<&str>) {
+    let body = json!({"TableName": TABLE, "Key": item(KEY), "Item": stored.map(item)});
+    let request = DynamodbRequest {
+        operation: stored.map_or("DeleteItem", |_| "PutItem").to_owned(),
+        body: body.to_string().into(),
+    };
+    router.key_value().dynamodb(request).await.unwrap();
+}
+
+impl Things {
+    async fn replacement(&self, expected: Option<&str>, wanted: Option<&str>) -> Value {
+        let id = self.describe().await["TableId"].take();
+        json!({"TableId": id, "Key": item(KEY), "ExpectedItem": expected.map(item), "Item": wanted.map(item)})
+    }
+
+    async fn replaced_item(&self) -> Option<String> {
+        let request = json!({"Key": item(KEY), "ConsistentRead": true});
+        self.call("GetItem", request).await.get("Item").map(text)
+    }
+}
+
+#[tokio::test]
+async fn the_stored_item_decides_the_outcome_and_a_dry_run_writes_nothing() {
+    let things = Things::start("", json!({})).await;
+    for case @ (stored, expected, wanted, overwrites, outcome) in [
+        (BAD, BAD, GOOD, false, "REPLACED"),
+        (BAD, BAD, None, false, "REPLACED"),
+        (None, None, GOOD, false, "REPLACED"),
+        (GOOD, BAD, GOOD, false, "UNCHANGED"),
+        (None, BAD, None, false, "UNCHANGED"),
+        (LATER, BAD, GOOD, false, "CONFLICT"),
+        (LATER, None, GOOD, false, "CONFLICT"),
+        (None, BAD, GOOD, false, "CONFLICT"),
+        (Some(KEY), BAD, None, false, "CONFLICT"),
+        (Some("p=a s=a v=bad w=more"), BAD, GOOD, false, "CONFLICT"),
+        (LATER, BAD, GOOD, true, "REPLACED"),
+        (GOOD, BAD, GOOD, true, "UNCHANGED"),
+    ] {
+        store(&things.router, stored).await;
+        for is_dry in [true, false] {
+            let flags = json!({"Overwrite": overwrites, "DryRun": is_dry});
+            let request = merged(things.replacement(expected, wanted).await, &flags);
+            assert_eq!(
+                things.call("ReplaceItem", request).await["Outcome"],
+                outcome,
+                "{case:?}"
+            );
+            let left = if is_dry || outcome == "CONFLICT" {
+                stored
+            } else {
+                wanted
+            };
+            assert_eq!(things.replaced_item().await.as_deref(), left, "{case:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn values_are_compared_and_not_their_text() {
+    let things = Things::start("", json!({})).await;
+    // Updates build the item in another order than a put.
+    for (name, value) in [
+        ("t", json!({"SS": ["b"]})),
+        ("t", json!({"SS": ["a"]})),
+        ("n", json!({"N": "7.5"})),
+        ("n", json!({"N": "2.5"})),
+        ("m", json!({"NS": ["10", "2"]})),
+    ] {
+        let update = json!({"Key": item(KEY), "AttributeUpdates": {name: {"Action": "ADD", "Value": value}}});
+        things.call("UpdateItem", update).await;
+    }
+    let same = json!({"m": {"NS": ["2.0", "1e1"]}, "n": {"N": "0.10E2"}, "t": {"SS": ["b", "a"]}});
+    let mut request = things.replacement(None, GOOD).await;
+    request["ExpectedItem"] = merged(item(KEY), &same);
+    assert_eq!(
+        things.call("ReplaceItem", request).await["Outcome"],
+        "REPLACED"
+    );
+}
+
+#[tokio::test]
+async fn a_request_that_does_not_fit_the_table_is_refused() {
+    let things = Things::start("", json!({})).await;
+    store(&things.router, BAD).await;
+    let too_large = format!("{KEY} v={}", "x".repeat(model::limits::MAX_ITEM_BYTES));
+    for (member, value, problem) in [
+        ("TableId", json!("other"), "another TableId"),
+        ("Key", item("p=a s=b"), "the same key"),
+        ("Item", item("p=b s=a"), "the same key"),
+        ("ExpectedItem", item("p=a s=b"), "the same key"),
+        ("Key", item("p=a"), "key"),
+        ("Item", item(&too_large), "maximum allowed size"),
+    ] {
+        let mut request = things.replacement(BAD, GOOD).await;
+        request[member] = value;
+        things.refuses("ReplaceItem", request, problem).await;
+    }
+    assert_eq!(things.replaced_item().await.as_deref(), BAD);
+}
+
+#[tokio::test]
+async fn a_write_between_the_read_and_the_write_survives() {
+    let things = Things::start("", json!({})).await;
+    let mut options = things.cluster.options();
+    options.environment.network = Arc::new(Relay::default());
+    let other = Client::start(options).await;
+    let relay = &things.cluster.relay;
+    for (stored, wanted, later) in [
+        (BAD, GOOD, LATER),
+        (BAD, None, LATER),
+        (None, GOOD, LATER),
+        (BAD, GOOD, None),
+    ] {
+        store(&other, stored).await;
+        let request = things.replacement(stored, wanted).await;
+        let held = relay.record(|it| matches!(it, Command::Write { .. }), Fate::Hold);
+        let overtake = async {
+            eventually("the write is on its way", async || !held.lock().is_empty()).await;
+            store(&other, later).await;
+            relay.pass_all();
+        };
+        let (answer, ()) = tokio::join!(things.attempt("ReplaceItem", request), overtake);
+        assert_eq!(
+            things.replaced_item().await.as_deref(),
+            later,
+            "a later write is lost"
+        );
+        let refusal = answer.unwrap_err();
+        assert!(refusal.contains("condition"), "{refusal}");
+    }
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn a_write_without_its_condition_is_noticed() {
+    mutants::assert_noticed(
+        mutants::Mutant("ReplaceWithoutCondition"),
+        a_write_between_the_read_and_the_write_survives,
+        "a later write is lost",
+    );
+}

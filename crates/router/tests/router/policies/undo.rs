@@ -1,0 +1,80 @@
+//! Policies judge our own operations by DynamoDB's actions.
+
+use super::*;
+
+#[tokio::test]
+async fn a_replacement_is_a_read_of_the_whole_item_and_a_put_or_a_delete() {
+    let (_cluster, router) = &start().await;
+    let table = send(
+        router,
+        "admin",
+        "DescribeTable",
+        &json!({"TableName": "existing"}),
+    )
+    .await;
+    for (caller, key, is_put, denied) in [
+        ("not-b", A, true, None),
+        ("not-b", B, true, Some("dynamodb:GetItem")),
+        // This key must name the attributes that it reads.
+        ("projecting", A, true, Some("dynamodb:GetItem")),
+        ("no-put", A, true, Some("dynamodb:PutItem")),
+        ("no-put", A, false, None),
+        ("no-delete", A, true, None),
+        ("no-delete", A, false, Some("dynamodb:DeleteItem")),
+    ] {
+        let key = json!({"key": {"B": key}});
+        let request = json!({
+            "TableName": "existing", "TableId": table["Table"]["TableId"],
+            "Key": key, "Item": is_put.then_some(&key),
+        });
+        let response = send(router, caller, "ReplaceItem", &request).await;
+        assert_eq!(
+            is_denied(&response),
+            denied.is_some(),
+            "{caller}: {response}"
+        );
+        assert!(
+            response.to_string().contains(denied.unwrap_or("Outcome")),
+            "{caller}: {response}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn every_page_of_changes_needs_the_permission_to_export() {
+    let keyring = Arc::new(Keyring::load(&key_files()).unwrap());
+    let (_cluster, router) = &start_with(|options| {
+        options.access.keyring = Some(keyring);
+        options.backup_store = Some(Arc::new(backup::MemoryStore::new(now_millis)));
+    })
+    .await;
+    let until = async |operation: &str, request: &Value, text: &str| {
+        let mut response = Value::Null;
+        eventually(text, async || {
+            response = send(router, "not-red", operation, request).await;
+            response.to_string().contains(text)
+        })
+        .await;
+        response
+    };
+    let mut request = json!({
+        "TableName": "existing",
+        "ResourceArn": "arn:aws:dynamodb:local:000000000000:table/existing",
+        "Tags": [{"Key": "team", "Value": "red"}],
+        "PointInTimeRecoverySpecification": {"PointInTimeRecoveryEnabled": true},
+    });
+    until("UpdateContinuousBackups", &request, "EarliestRestorable").await;
+    let now = now_millis() as f64 / 1000.0;
+    request["FromTime"] = (now + 0.01).into();
+    request["ToTime"] = (now + 0.02).into();
+    request["ChangesId"] = until("BeginChanges", &request, "ChangesId").await["ChangesId"].take();
+    until("GetChanges", &request, "READY").await;
+    for key in ["admin", "all", "no-export"] {
+        for operation in ["BeginChanges", "GetChanges"] {
+            let response = send(router, key, operation, &request).await;
+            assert!(is_denied(&response), "{key} {operation}: {response}");
+        }
+    }
+    send(router, "admin", "TagResource", &request).await;
+    until("GetChanges", &request, "dynamodb:ExportTableToPointInTime").await;
+}
