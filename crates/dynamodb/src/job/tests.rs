@@ -71,21 +71,12 @@ fn a_prefix_stays_inside_the_bucket() {
 #[test]
 fn what_is_not_supported_is_named() {
     for (kind, member, value, named) in [
-        (Kind::Export, "ExportFormat", json!("ION"), "ION"),
-        (
-            Kind::Export,
-            "ExportType",
-            json!("INCREMENTAL_EXPORT"),
-            "INCREMENTAL_EXPORT",
-        ),
         (
             Kind::Export,
             "FilterSpecification",
             json!({}),
             "FilterSpecification",
         ),
-        (Kind::Export, "S3SseAlgorithm", json!("AES256"), "S3Sse"),
-        (Kind::Export, "S3SseKmsKeyId", json!("key"), "S3Sse"),
         (
             Kind::Export,
             "S3BucketOwner",
@@ -236,5 +227,27 @@ fn local_takes_and_repeats_the_encryption_and_the_owner() {
         for (name, value) in more.as_object().unwrap() {
             assert_eq!(repeated[name], *value);
         }
+    }
+}
+
+#[test]
+fn a_kms_key_implies_its_algorithm_and_fits_no_other() {
+    let with_key = BucketEncryption::Kms(Some("k".to_owned()));
+    for (algorithm, key, expected) in [
+        (None, None, Ok(None)),
+        (Some("AES256"), None, Ok(Some(BucketEncryption::Aes256))),
+        (Some("KMS"), None, Ok(Some(BucketEncryption::Kms(None)))),
+        (Some("KMS"), Some("k"), Ok(Some(with_key.clone()))),
+        (None, Some("k"), Ok(Some(with_key))),
+        (
+            Some("AES256"),
+            Some("k"),
+            Err(Error::validation(
+                "S3SseKmsKeyId needs the S3SseAlgorithm KMS",
+            )),
+        ),
+    ] {
+        let more = json!({"S3SseAlgorithm": algorithm, "S3SseKmsKeyId": key});
+        assert_eq!(parse(Kind::Export, &more).map(|it| it.encryption), expected);
     }
 }
