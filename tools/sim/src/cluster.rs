@@ -162,7 +162,7 @@ impl Cluster {
             backup_store: has_store.then(store).map(Arc::new),
             backup_keys: scenario.backup_keys.map(KeyFiles::new),
             fewest_replicas: scenario.workload.tables.iter().map(|it| it.replicas).min(),
-            has_jobs: scenario.workload.jobs,
+            has_jobs: scenario.workload.jobs.is_some(),
             shard_age: scenario.workload.links.map(|_| crate::workload::SHARD_AGE),
             is_large: scenario.is_large(),
             regions,

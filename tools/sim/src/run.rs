@@ -304,7 +304,11 @@ impl<'a> Run<'a> {
         let mut rng = Rng::new(self.cluster.seed(), "clients");
         let (seed, witness) = (self.cluster.seed(), self.cluster.witness());
         let mut auditor = self.cluster.auditor();
-        let bucket = self.cluster.backup_store.clone().filter(|_| workload.jobs);
+        let bucket = self
+            .cluster
+            .backup_store
+            .clone()
+            .filter(|_| workload.jobs.is_some());
         let functions = self.cluster.functions.clone();
         let leaders = self.cluster.leaders.clone();
         self.cluster.start_clients(move |environment| async move {
@@ -314,7 +318,7 @@ impl<'a> Run<'a> {
             first.set_up(&workload).await;
             first.open_accounts(&workload).await;
             let backups = workload.backups.zip(auditor.as_ref());
-            let backups = backups.filter(|_| !workload.jobs);
+            let backups = backups.filter(|_| workload.jobs.is_none());
             let users = backups.and_then(|(backups, auditor)| {
                 BackupUsers::new(backups, auditor, |number| worker(7000 + number))
             });
@@ -389,7 +393,7 @@ impl<'a> Run<'a> {
                 futures::future::join_all(links),
                 futures::future::join_all(presence.map(|it| it.audit_presence(&workload))),
                 futures::future::join_all(backups),
-                futures::future::join_all(jobs.map(Jobs::work)),
+                futures::future::join_all(jobs.zip(workload.jobs).map(|(it, work)| it.work(work))),
                 counters,
                 serve,
                 futures::future::join_all(batches.map(Worker::write_batches)),

@@ -48,7 +48,7 @@ pub use self::diary::{SHARDS as DIARY_SHARDS, TABLE as DIARY};
 pub use self::distance::Course;
 pub use self::features::{Replay, SHARDS as FEATURE_SHARDS};
 pub use self::items::TABLE as ITEM_TABLE;
-pub use self::jobs::{BUCKET, Jobs};
+pub use self::jobs::{BUCKET, JobWork, Jobs};
 pub use self::links::SHARD_AGE;
 pub use self::purge::SHARDS as PURGE_SHARDS;
 use self::sdk::Sdk;
@@ -127,7 +127,7 @@ pub struct Workload {
     /// The clients that back up and restore their own tables (see `workload::backups`).
     pub backups: Option<Backups>,
     /// Clients of exports and imports take the place of those of backups (see `workload::jobs`).
-    pub jobs: bool,
+    pub jobs: Option<JobWork>,
     /// A flood, a light client and background work share the cluster (see `workload::neighbours`).
     pub neighbours: bool,
     /// What a client tries in a healthy cluster over regions.

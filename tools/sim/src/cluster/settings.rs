@@ -143,9 +143,9 @@ pub(super) fn timing(scenario: &Scenario) -> router::Timing {
     if scenario.drill.is_some() {
         timing.backups.round_every = Duration::from_secs(3);
     }
-    if scenario.workload.jobs {
+    if let Some(work) = scenario.workload.jobs {
         // No export outlasts its copy, and an import records its progress within a file.
-        timing.backups.day = Duration::from_hours(1);
+        timing.backups.day = work.day();
         timing.backups.check_every = Duration::from_millis(200);
     }
     timing

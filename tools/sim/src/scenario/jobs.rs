@@ -1,9 +1,9 @@
-//! The scenario for exports and imports.
+//! The scenarios for exports and imports.
 
 use super::Scenario;
 use super::backups::backups;
 use crate::fault::Kind;
-use crate::workload::Workload;
+use crate::workload::{JobWork, Splits, Workload};
 
 /// A router that is paused or cut off goes on with its jobs beside their next owner.
 pub(super) fn jobs() -> Scenario {
@@ -12,7 +12,7 @@ pub(super) fn jobs() -> Scenario {
         name: "jobs",
         about: "exports and imports while their routers change and the bucket fails",
         workload: Workload {
-            jobs: true,
+            jobs: Some(JobWork::ExportsAndImports),
             ..base.workload
         },
         faults: vec![
@@ -30,6 +30,30 @@ pub(super) fn jobs() -> Scenario {
         ],
         fault_millis: 1_200,
         seconds: 30,
+        ..base
+    }
+}
+
+/// The operator also splits the hidden tables of the exports.
+pub(super) fn export_chains() -> Scenario {
+    let base = jobs();
+    let more = [(Kind::KillRouter, 4), (Kind::DelayPhases, 6)];
+    Scenario {
+        name: "export-chains",
+        about: "incremental exports link full ones, during transactions and splits, while routers die",
+        workload: Workload {
+            jobs: Some(JobWork::Chains),
+            splits: Some(Splits {
+                bytes: 0,
+                tables: &[],
+                most_shards: 40,
+                pause_millis: 1_500,
+            }),
+            ..base.workload
+        },
+        faults: [&base.faults[..], &more].concat(),
+        fault_millis: 1_500,
+        seconds: 20,
         ..base
     }
 }

@@ -1,10 +1,12 @@
-//! One client exports a table again and again, and one imports files.
+//! One client exports a table again and again, and one imports files. Or both check chains of exports.
 //!
 //! | property | meaning |
 //! |---|---|
 //! | `export-equals-table` | the files have each item once, as it was during the call. The manifests count them, and name all files |
 //! | `import-equals-files` | the table has the last good item of each key. The description counts each item and byte once |
 //! | `jobs-end` | every job ends once nothing fails any more |
+
+mod chains;
 
 use std::collections::BTreeMap;
 use std::io::read_to_string;
@@ -36,10 +38,29 @@ const END_TIMEOUT: u64 = 45_000_000;
 /// Items by their keys.
 type Items = BTreeMap<String, Value>;
 
+/// What the clients do.
+#[derive(Debug, Clone, Copy)]
+pub enum JobWork {
+    ExportsAndImports,
+    /// Full and incremental exports, beside transactions.
+    Chains,
+}
+
+impl JobWork {
+    /// How long a day lasts for the routers.
+    pub fn day(self) -> Duration {
+        match self {
+            Self::ExportsAndImports => Duration::from_hours(1),
+            Self::Chains => chains::DAY,
+        }
+    }
+}
+
 /// Both clients.
 pub struct Jobs {
     exporter: User,
-    importer: User,
+    /// It imports, or writes in transactions.
+    writer: User,
 }
 
 struct User {
@@ -56,7 +77,7 @@ impl Jobs {
         let mut user = |number, bucket| worker(number).map(|worker| User { worker, bucket });
         Some(Self {
             exporter: user(0, Arc::clone(&bucket))?,
-            importer: user(1, bucket)?,
+            writer: user(1, bucket)?,
         })
     }
 
@@ -71,9 +92,37 @@ impl Jobs {
     }
 
     /// Works until the run stops it.
-    pub async fn work(self) {
-        futures::join!(self.exporter.export(), self.importer.import());
+    pub async fn work(mut self, work: JobWork) {
+        match work {
+            JobWork::ExportsAndImports => {
+                futures::join!(self.exporter.export(), self.writer.import());
+            }
+            JobWork::Chains => {
+                self.writer.fill_source().await;
+                futures::join!(
+                    Box::pin(self.exporter.export_chains()),
+                    self.writer.transact()
+                );
+            }
+        }
     }
+}
+
+fn export_request(token: &str) -> Value {
+    json!({
+        "TableArn": format!("arn:aws:dynamodb:local:000000000000:table/{SOURCE}"),
+        "S3Bucket": BUCKET,
+        "S3Prefix": "out",
+        "ClientToken": token,
+    })
+}
+
+/// The items in the lines of a full export.
+fn items_in(lines: Vec<Value>) -> Vec<Value> {
+    lines
+        .into_iter()
+        .map(|mut line| line["Item"].take())
+        .collect()
 }
 
 fn definition(table: &str) -> Value {
@@ -141,17 +190,12 @@ impl User {
     async fn export(self) -> Option<()> {
         let mut items = self.write_source(0).await;
         for round in (1..u64::MAX).take_while(|_| !self.worker.record.stopped()) {
-            let request = json!({
-                "TableArn": format!("arn:aws:dynamodb:local:000000000000:table/{SOURCE}"),
-                "S3Bucket": BUCKET,
-                "S3Prefix": "out",
-                "ClientToken": round.to_string(),
-            });
+            let request = export_request(&round.to_string());
             let begun = self.retry("ExportTableToPointInTime", &request).await;
             let expected = std::mem::replace(&mut items, self.write_source(round).await);
             let job = self.end("Export", begun).await?;
             let wrong = match self.exported(&job).await {
-                Some(found) => difference(found, &expected),
+                Some(lines) => difference(items_in(lines), &expected),
                 None => Some("no files that fit the manifests".to_owned()),
             };
             if let Some(wrong) = wrong {
@@ -182,7 +226,7 @@ impl User {
         self.bucket.get(path.as_str()?, 0..u64::MAX).await.ok()?
     }
 
-    /// The items of an export. `None` if it has failed, or its files contradict each other.
+    /// The lines of an export. `None` if it has failed, or its files contradict each other.
     async fn exported(&self, job: &Value) -> Option<Vec<Value>> {
         let values = |text: &[u8]| {
             let values = serde_json::Deserializer::from_slice(text).into_iter();
@@ -190,19 +234,26 @@ impl User {
         };
         let summary = values(&self.file(&job["ExportManifest"]).await?)?.pop()?;
         let files = values(&self.file(&summary["manifestFilesS3Key"]).await?)?;
-        let mut items = Vec::new();
+        let mut all = Vec::new();
         for file in &files {
             let packed = self.file(&file["dataFileS3Key"]).await?;
             let lines = values(read_to_string(GzDecoder::new(&*packed)).ok()?.as_bytes())?;
             if file["itemCount"] != lines.len() {
                 return None;
             }
-            items.extend(lines.iter().map(|line| line["Item"].clone()));
+            all.extend(lines);
         }
         let (folder, _) = job["ExportManifest"].as_str()?.rsplit_once('/')?;
-        let stored = self.bucket.list(&format!("{folder}/data"), "").await.ok()?;
-        let is_counted = summary["itemCount"] == items.len() && job["ItemCount"] == items.len();
-        (is_counted && stored.len() == files.len()).then_some(items)
+        let (shared, id) = folder.rsplit_once('/')?;
+        let folder = if job["ExportType"] == "INCREMENTAL_EXPORT" {
+            shared
+        } else {
+            folder
+        };
+        let mut stored = self.bucket.list(&format!("{folder}/data"), "").await.ok()?;
+        stored.retain(|it| it.path.contains(id));
+        let is_counted = summary["itemCount"] == all.len() && job["ItemCount"] == all.len();
+        (is_counted && stored.len() == files.len()).then_some(all)
     }
 
     async fn import(mut self) -> Option<()> {
