@@ -106,7 +106,7 @@ impl Folder {
             Some(has_subfolders) => !has_subfolders,
             None => match self.info().await {
                 Err(error) if error.is_about_file() => false,
-                info => info?.is_some_and(|it| !it.has_subfolders),
+                info => info?.is_some_and(|it| it.known_subfolders() == Some(false)),
             },
         };
         Ok(if is_flat {

@@ -64,7 +64,7 @@ impl Folder {
     /// The same with its key.
     pub async fn keyed_info(&self) -> Result<Option<Keyed<Info>>, Error> {
         let info = self.repository.read_keyed::<Info>(&self.path(INFO)).await?;
-        *self.has_subfolders.lock() = info.as_ref().map(|it| it.content.has_subfolders);
+        *self.has_subfolders.lock() = info.as_ref().and_then(|it| it.content.known_subfolders());
         Ok(info)
     }
 
@@ -82,7 +82,7 @@ impl Folder {
         self.info().await?.ok_or_else(|| missing(self.path(INFO)))
     }
 
-    /// Creates the archive, or gives it subfolders or another key.
+    /// Creates the archive, or gives it subfolders.
     pub async fn write_info(&self, info: &Info) -> Result<(), Error> {
         let format = if info.has_subfolders {
             envelope::WITH_SUBFOLDERS
@@ -94,8 +94,14 @@ impl Folder {
         self.repository
             .put(&path, envelope::seal(&path, info, key, format))
             .await?;
-        *self.has_subfolders.lock() = Some(info.has_subfolders);
+        *self.has_subfolders.lock() = info.known_subfolders();
         Ok(())
+    }
+
+    /// Writes `archive.json` again, with the active key.
+    pub async fn rewrite_info(&self, info: &mut Info) -> Result<(), Error> {
+        info.may_have_subfolders = self.repository.is_directory();
+        self.write_info(info).await
     }
 
     /// `None` if the archive has not ended, or its end was not recorded.

@@ -53,6 +53,10 @@ pub struct Info {
     /// New change files go into subfolders. This changes at most once.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_subfolders: bool,
+    /// The file was written again for another key, in a directory. If that write arrived late, it has
+    /// replaced a file with `has_subfolders`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_have_subfolders: bool,
     /// `None` unless the cluster's schedule has made this backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheduled: Option<Scheduled>,
@@ -222,6 +226,13 @@ impl Definition {
             created_millis: self.created_millis,
             ..Table::new(id, self.name.clone(), Vec::new())
         }
+    }
+}
+
+impl Info {
+    /// Whether it has subfolders, if the file can tell.
+    pub(crate) fn known_subfolders(&self) -> Option<bool> {
+        Some(self.has_subfolders).filter(|has| *has || !self.may_have_subfolders)
     }
 }
 

@@ -72,6 +72,7 @@ impl Archive {
             sources: vec![0],
             gap: None,
             has_subfolders: false,
+            may_have_subfolders: false,
             scheduled: None,
             may_be_of_copy: false,
         };

@@ -141,6 +141,7 @@ fn backup_after(backups: &[(u64, u64)], may_be_of_copy: bool) -> (ArchiveId, Inf
         sources: Vec::new(),
         gap: None,
         has_subfolders: false,
+        may_have_subfolders: false,
         scheduled: None,
         may_be_of_copy,
     };

@@ -226,6 +226,17 @@ async fn a_change_file_is_found_and_decrypted_in_a_subfolder_too() {
     assert_eq!(std::io::BufRead::lines(text).count(), 2);
 }
 
+#[tokio::test]
+async fn a_late_rewrite_of_the_info_hides_no_subfolder_from_a_copy_in_a_bucket() {
+    let archive = Archive::counting().await;
+    let mut late = archive.folder.required_info().await.unwrap();
+    late.may_have_subfolders = true;
+    *archive.folder.has_subfolders.lock() = Some(true);
+    archive.changes(4, 4, &[(50, "a=50")], 55).await;
+    archive.folder.write_info(&late).await.unwrap();
+    assert_eq!(archive.restore(50).await.unwrap(), "a=50");
+}
+
 #[cfg(feature = "mutants")]
 #[test]
 fn careless_handling_of_missing_keys_is_noticed() {

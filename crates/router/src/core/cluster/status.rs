@@ -110,15 +110,7 @@ pub(crate) async fn status(
     let mut tables: Vec<&Table> = snapshot.tables().map(|entry| &entry.value).collect();
     tables.sort_unstable_by(|a, b| a.name.cmp(&b.name));
     let placed = Cluster::new(&snapshot, &answers);
-    if let Some(own) = admin
-        .sessions
-        .router()
-        .and_then(|id| cluster.routers.get_mut(&id))
-    {
-        own.security = security;
-        own.trouble = watchdog::troubles().join("; ");
-        own.backup_store_trouble = share::store_trouble(admin);
-    }
+    refresh_own_record(admin, &mut cluster, security);
     let zookeeper = admin.options.coordination.servers();
     let down = zookeeper.iter().filter_map(zookeeper_trouble);
     notices.extend(down.map(|trouble| format!("{trouble}. Start it, or replace it.")));
@@ -191,6 +183,16 @@ pub(crate) async fn status(
 pub(crate) fn zookeeper_trouble(server: &Server) -> Option<String> {
     let (address, trouble) = (&server.address, server.trouble.as_ref()?);
     Some(format!("ZooKeeper server {address} is down: {trouble}"))
+}
+
+/// ZooKeeper may not have this router's latest troubles yet.
+fn refresh_own_record(admin: &Admin, cluster: &mut Processes, security: RouterSecurity) {
+    let id = admin.sessions.router();
+    if let Some(own) = id.and_then(|it| cluster.routers.get_mut(&it)) {
+        own.security = security;
+        own.trouble = watchdog::troubles().join("; ");
+        own.backup_store_trouble = share::store_trouble(admin);
+    }
 }
 
 fn backup_encryption(admin: &Admin) -> Option<BackupEncryption> {

@@ -223,6 +223,7 @@ async fn nameless(
         sources: Vec::new(),
         gap: None,
         has_subfolders: false,
+        may_have_subfolders: false,
         scheduled: None,
         may_be_of_copy: false,
     };

@@ -279,6 +279,7 @@ pub(super) async fn create_folder(
         sources: table.shards.iter().map(|shard| shard.number).collect(),
         gap,
         has_subfolders: false,
+        may_have_subfolders: false,
         scheduled: None,
         may_be_of_copy: super::cataloguer::is_unknown(admin).await?,
     };

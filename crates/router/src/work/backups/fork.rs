@@ -181,7 +181,7 @@ pub(super) async fn check_backups(admin: &Admin, table: &Table) -> Result<(), Er
         match repository.folder(id).unverified().info().await {
             Ok(Some(info)) if leaves_for(admin, table, id, &info).await? => break,
             Err(error) if error.is_locked() => {
-                warn!(%error, "can't tell whether a copy of the cluster has made a backup")
+                warn!(%error, "can't tell whether a copy of the cluster has made a backup");
             }
             Err(error) if !error.is_damage() => return Err(error.into()),
             _ => {}

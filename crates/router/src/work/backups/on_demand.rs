@@ -230,6 +230,7 @@ async fn fix_time(
             sources: table.shards.iter().map(|shard| shard.number).collect(),
             gap: None,
             has_subfolders: false,
+            may_have_subfolders: false,
             scheduled,
             may_be_of_copy,
         }

@@ -63,14 +63,14 @@ impl Writer<'_> {
                 .filter(|it| it.time.is_some())
                 .ok_or_else(changed);
         }
-        let info = Info {
+        let mut info = Info {
             table: Definition::of(&shards::current(self.admin, id.table)?.value),
             name: None,
             time: None,
             scheduled: None,
             ..found.content
         };
-        self.folder.write_info(&info).await?;
+        self.folder.rewrite_info(&mut info).await?;
         Ok(info)
     }
 
