@@ -23,7 +23,7 @@ impl NewJob {
         let table = table_name::parse(request)?;
         let mut constraints = Constraints::default();
         let members = Member::request(request);
-        constraints.required(&members, &["FromTime", "ToTime"])?;
+        constraints.required(&members, &["FromTime"])?;
         let token = token(&mut constraints, &members)?;
         constraints.check()?;
         Ok(Self {
@@ -118,14 +118,22 @@ pub fn status(job: &Job) -> Value {
 /// The response with a page. `last` is its last key, if more may follow.
 pub fn page(job: &Job, changes: &[ItemChange], last: Option<&Key>) -> Vec<u8> {
     let table_id = job.table_id.map(uuid).unwrap_or_default();
-    let origin = [
-        ("TableId", table_id.as_str()),
-        ("TableName", job.table.as_str()),
-        ("View", job.period().map(Period::view).unwrap_or_default()),
-    ];
+    let view = job.period().map(Period::view).unwrap_or_default();
     let mut out = br#"{"Status":"READY","Changes":["#.to_vec();
-    separated(changes.iter(), &mut out, |it, out| {
-        it.write_json(&origin, out)
+    separated(changes.iter(), &mut out, |change, out| {
+        // With it, `undo` notices a line that has lost its old image.
+        let event = match (&change.old, &change.new) {
+            (None, _) => "INSERT",
+            (Some(_), Some(_)) => "MODIFY",
+            (Some(_), None) => "REMOVE",
+        };
+        let metadata = [
+            ("EventName", event),
+            ("TableId", table_id.as_str()),
+            ("TableName", job.table.as_str()),
+            ("View", view),
+        ];
+        change.write_json(&metadata, out);
     });
     out.extend_from_slice(br#"],"NextToken":"#);
     out.extend_from_slice(json!(last.map(token_of)).to_string().as_bytes());

@@ -54,8 +54,9 @@ pub struct Args {
 impl Args {
     /// The request for `BeginChanges`.
     fn request(&self, now: u64) -> Result<Value, Failure> {
+        let is_now = |text: &str| text.trim().eq_ignore_ascii_case("now");
         let time = |flag: &str, text: &str| {
-            if text.trim().eq_ignore_ascii_case("now") {
+            if is_now(text) {
                 return Ok(now);
             }
             moment::parse(text, now).map_err(|problem| Failure::usage(format!("{flag}: {problem}")))
@@ -68,7 +69,8 @@ impl Args {
         Ok(json!({
             "TableName": self.table,
             "FromTime": from as f64 / 1000.0,
-            "ToTime": until as f64 / 1000.0,
+            // The cluster's clock says when "now" is.
+            "ToTime": (!is_now(&self.until)).then_some(until as f64 / 1000.0),
             "ClientToken": format!("{:032x}", rand::random::<u128>()),
         }))
     }
@@ -192,6 +194,7 @@ mod tests {
             args.request(100_500)
         };
         assert_eq!(request("1m ago", "now").unwrap()["FromTime"], 40.5);
+        assert!(request("1m ago", "now").unwrap()["ToTime"].is_null());
         for (from, until, problem) in [
             ("now", "1m ago", "must be later"),
             ("1m ago", "1m ago", "must be later"),

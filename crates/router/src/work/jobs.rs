@@ -117,6 +117,9 @@ pub(crate) async fn work(admin: &Admin, id: JobId, turns: &Semaphore) {
         reporter.trouble(Some(format!("no router has bucket {}", job.bucket)));
         tokio::time::sleep(admin.options.timing.backups.job_patience).await;
     }
+    let turns = job
+        .lease_millis()
+        .map_or(turns, |_| &admin.shared.leased_jobs);
     let work = Work { turns, reporter };
     let attempt = || async {
         match attempt(admin, id, &work).await {

@@ -94,6 +94,10 @@ impl<'a> Checker<'a> {
             "its Metadata names no View, so updates could look like inserts: give lines of \
              `minidynamo changes`, or the export's folder with manifest-summary.json",
         )?)?;
+        if matches!(text("EventName"), Some("MODIFY" | "REMOVE")) && line.get("OldImage").is_none()
+        {
+            return Err("it has lost its OldImage, so its item would be deleted".to_owned());
+        }
         let id = text("TableId").or(self.export.map(|it| it.id.as_str()));
         let id = id.ok_or("its Metadata has no TableId")?;
         let name = text("TableName").or(self.export.map(|it| it.name.as_str()));
@@ -106,8 +110,10 @@ impl<'a> Checker<'a> {
             ));
         }
         let mut metadata = json!({ "TableId": { "S": id }, "TableName": { "S": name }, "View": { "S": BOTH_IMAGES } });
-        if let Some(time) = member("WriteTimestampMicros") {
-            metadata["WriteTimestampMicros"] = serde_json::to_value(time).unwrap_or_default();
+        for name in ["EventName", "WriteTimestampMicros"] {
+            if let Some(value) = member(name) {
+                metadata[name] = serde_json::to_value(value).unwrap_or_default();
+            }
         }
         Ok(metadata)
     }

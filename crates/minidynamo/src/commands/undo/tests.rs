@@ -97,6 +97,11 @@ fn a_bad_line_is_refused_with_its_number_and_cause() {
         (with("OldImage", "oldImage"), "`oldImage` is unknown"),
         (with("OldImage", "NewImage"), "it has NewImage twice"),
         (with(IMAGES, ""), "it has neither"),
+        (
+            with(IMAGES, r#","OldImage":null"#)
+                .replace("View", r#"EventName":{"S":"MODIFY"},"View"#),
+            "it has lost its OldImage",
+        ),
         (with(r#""id""#, r#""other""#), "Keys: "),
         (with(r#""N""#, r#""S""#), "Keys: "),
         (

@@ -18,6 +18,8 @@ pub(crate) struct Shared {
     pub(crate) rounds: Semaphore,
     pub(crate) copies: Arc<Semaphore>,
     pub(crate) loads: Semaphore,
+    /// For `changes`, which must not wait behind exports and imports.
+    pub(crate) leased_jobs: Semaphore,
     /// For the lists of an archive's files that its archiver reads.
     pub(crate) archive_lists: Listings,
     /// The same for clients' calls, which must not wait behind the archivers.
@@ -47,6 +49,7 @@ impl Default for Shared {
             rounds: Semaphore::new(3),
             copies: Arc::new(Semaphore::new(3)),
             loads: Semaphore::new(2),
+            leased_jobs: Semaphore::new(2),
             archive_lists: Listings(Semaphore::new(8)),
             call_lists: Listings(Semaphore::new(8)),
             import_lists: Listings(Semaphore::new(2)),

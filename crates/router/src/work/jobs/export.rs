@@ -128,9 +128,7 @@ async fn store_stays_away(admin: &Admin, from: &LoadFrom, reporter: &Reporter<'_
         let info = info.await;
         reporter.trouble(info.as_ref().err().map(ToString::to_string));
         match info {
-            Ok(_) | Err(backups::Error::Archive(backup::Error::Locked { .. })) => {
-                answered = Instant::now()
-            }
+            Ok(_) => answered = Instant::now(),
             Err(error) if answered.elapsed() >= timing.job_patience => {
                 return Stop::failed("RestoreFailed", error.to_string());
             }

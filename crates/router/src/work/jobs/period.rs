@@ -95,7 +95,7 @@ pub(super) async fn load(
         load.complete(load.table(role).await?, role).await?;
     }
     advance(admin, job.id, |job| {
-        job.edit_period(|it| it.is_loaded = true)
+        job.edit_period(|it| it.is_loaded = true);
     })
     .await
 }
@@ -124,7 +124,7 @@ impl Load<'_> {
     async fn complete(&self, table: TableId, role: Role) -> Result<(), Stop> {
         let admin = self.admin;
         let mut backoff = Backoff::new();
-        let mut store_fails_since = None;
+        let mut blocked_since = None;
         loop {
             let entry = until(admin, table, |it| it.configured == it.features.version).await?;
             if entry.value.features.backups.loading.is_none() {
@@ -134,7 +134,7 @@ impl Load<'_> {
                 load::finish(admin, table).await?;
                 break;
             };
-            self.check_hope(&error, &mut store_fails_since).await?;
+            self.check_hope(&error, &mut blocked_since).await?;
             self.reporter.trouble(Some(error.to_string()));
             backoff.pause().await;
         }
@@ -143,25 +143,29 @@ impl Load<'_> {
         Ok(())
     }
 
-    /// Ends the job if a file is damaged, or if the whole store has failed for too long.
+    /// Ends the job if a file is damaged. It also must not keep its turn for ever while a file is
+    /// locked, or the whole store fails.
     async fn check_hope(
         &self,
         error: &Error,
-        store_fails_since: &mut Option<Instant>,
+        blocked_since: &mut Option<Instant>,
     ) -> Result<(), Stop> {
         let failed = || Stop::failed("RestoreFailed", error.to_string());
-        if let Error::Archive(damage) = error
-            && damage.is_damage()
-        {
-            load::suspect(&self.folder()?, self.copy, damage).await;
-            return Err(failed());
-        }
         let probe = async { Ok::<_, Error>(self.folder()?.described().await?) };
-        if probe.await.is_ok() {
-            *store_fails_since = None;
+        let is_blocked = match error {
+            Error::Archive(it) if it.is_damage() => return Err(failed()),
+            // A user is waiting, and should learn the cure now.
+            Error::Archive(it) if it.is_locked() && self.job.lease_millis().is_some() => {
+                return Err(failed());
+            }
+            Error::Archive(it) if it.is_locked() => true,
+            _ => probe.await.is_err(),
+        };
+        if !is_blocked {
+            *blocked_since = None;
             return Ok(());
         }
-        let since = store_fails_since.get_or_insert_with(Instant::now);
+        let since = blocked_since.get_or_insert_with(Instant::now);
         if since.elapsed() >= self.admin.options.timing.backups.job_patience {
             return Err(failed());
         }
@@ -195,11 +199,17 @@ impl Load<'_> {
             filter: &filter,
             read_items: &read_items,
         };
-        tokio::select! {
+        let replayed = tokio::select! {
             biased;
             replayed = backup::replay(&folder, self.copy, self.start, &mut target) => replayed,
             never = self.record_progress(&read_items) => match never {},
+        };
+        if let Err(Error::Archive(damage)) = &replayed
+            && damage.is_damage()
+        {
+            load::suspect(&folder, self.copy, damage).await;
         }
+        replayed
     }
 
     /// Each attempt scans the whole table, because a key that the filter lacks would turn an update

@@ -60,6 +60,7 @@ async fn any_router_gives_the_next_page_and_leaves_out_equal_images() {
         site.things.describe().await["TableId"]
     );
     assert_eq!(metadata["TableName"]["S"], TABLE);
+    assert_eq!(metadata["EventName"]["S"], "MODIFY");
     assert_eq!(metadata["View"]["S"], "NEW_AND_OLD_IMAGES");
     request["NextToken"] = "other".into();
     site.things
