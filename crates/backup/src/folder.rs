@@ -82,6 +82,18 @@ impl Folder {
         self.info().await?.ok_or_else(|| missing(self.path(INFO)))
     }
 
+    /// The same for a restore from this copy. A late write can give a history's `archive.json` a
+    /// former key, or none. The manifest then stands in for it, but not for one of a later format.
+    pub async fn info_for(&self, copy: u64) -> Result<Info, Error> {
+        match self.required_info().await {
+            Err(locked) if locked.is_locked() && self.described().await?.is_some() => {
+                let manifest = self.manifest(copy).await?;
+                manifest.archive.map(|it| *it).ok_or(locked)
+            }
+            info => info,
+        }
+    }
+
     /// Creates the archive, or gives it subfolders.
     pub async fn write_info(&self, info: &Info) -> Result<(), Error> {
         let format = if info.has_subfolders {

@@ -133,6 +133,9 @@ pub struct Manifest {
     /// The [`Encryption::generation`](crate::Encryption::generation) in which the whole copy was made.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_generation: Option<u64>,
+    /// In an encrypted history: its `archive.json`. See [`Folder::info_for`](crate::Folder::info_for).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<Box<Info>>,
 }
 
 /// The first line of a change file.

@@ -137,7 +137,7 @@ async fn checked_choice(
     copy: u64,
     time: Timestamp,
 ) -> Result<(Info, Manifest), Error> {
-    let info = folder.required_info().await?;
+    let info = folder.info_for(copy).await?;
     let manifest = folder.manifest(copy).await?;
     let serves_time = match info.time {
         Some(own) => own == time && manifest.backup_time.is_none_or(|it| it == time),

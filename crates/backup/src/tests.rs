@@ -116,6 +116,7 @@ impl Archive {
             changes: changes.to_vec(),
             backup_time: None,
             key_generation: None,
+            archive: None,
         };
         self.folder.write_manifest(millis, &manifest).await.unwrap();
     }

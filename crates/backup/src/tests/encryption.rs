@@ -237,6 +237,25 @@ async fn a_late_rewrite_of_the_info_hides_no_subfolder_from_a_copy_in_a_bucket()
     assert_eq!(archive.restore(50).await.unwrap(), "a=50");
 }
 
+#[tokio::test]
+async fn a_late_info_with_a_former_key_or_none_blocks_no_later_restore() {
+    let plain = Archive::rotated().await;
+    let folder = plain.with_keys(&[2], None).folder;
+    let info = folder.required_info().await.unwrap();
+    let mut manifest = folder.manifest(70).await.unwrap();
+    manifest.archive = Some(Box::new(info.clone()));
+    folder.write_manifest(70, &manifest).await.unwrap();
+    let time = Timestamp::end_of_millis(80);
+    for late in [&plain, &plain.with_keys(&[1], None)] {
+        late.folder.write_info(&info).await.unwrap();
+        let mut items = Items::default();
+        replay(&folder, 70, time, &mut items).await.unwrap();
+        assert!(items.0.values().eq(["a=80"]));
+    }
+    plain.raise_format(&folder.path("archive.json")).await;
+    assert!(folder.info_for(70).await.unwrap_err().is_locked());
+}
+
 #[cfg(feature = "mutants")]
 #[test]
 fn careless_handling_of_missing_keys_is_noticed() {

@@ -510,6 +510,8 @@ fn manifest(
         changes: Vec::new(),
         backup_time: None,
         key_generation: folder.encryption().generation,
+        archive: Some(before.info)
+            .filter(|it| it.time.is_none() && folder.encryption().active().is_some()),
     };
     (id, manifest)
 }

@@ -78,6 +78,8 @@ pub(super) struct Complete {
     pub(super) stored: Positions,
     /// The number of the last change file.
     pub(super) number: u64,
+    /// The `archive.json` by which the round went.
+    pub(super) info: Box<Info>,
 }
 
 /// The changes for the next file.
@@ -187,6 +189,7 @@ impl<'a> Writer<'a> {
                     .collect_tree(),
                 stored: self.stored.clone(),
                 number: self.number.unwrap_or_default(),
+                info: Box::new(info),
             }),
             trouble: objection
                 .or(answers.refusal())

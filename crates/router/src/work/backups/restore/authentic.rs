@@ -19,7 +19,7 @@ pub(super) async fn authenticate(
     listed: Option<&Info>,
 ) -> Result<Point, Error> {
     let folder = folder.for_restore(point.time.millis());
-    let info = folder.required_info().await?;
+    let info = folder.info_for(point.copy).await?;
     if folder.takes_plain() {
         return Ok(point);
     }
