@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use api::Reason;
+use model::Backoff;
 use tonic::{Code, Status};
 
 use crate::Error;
@@ -102,8 +103,8 @@ pub(crate) enum Next {
 /// A read fails after this many consecutive lost answers, times the number of routers: a server
 /// that accepts connections and never answers is not a router.
 const LOST_READS: usize = 3;
-const FIRST_WAIT: Duration = Duration::from_millis(20);
-const LONGEST_WAIT: Duration = Duration::from_millis(500);
+/// The pauses between attempts, before jitter.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
 
 /// The attempts of one request so far.
 #[derive(Debug)]
@@ -119,7 +120,8 @@ pub(crate) struct History {
     lost_in_a_row: usize,
     /// The number of answers that only another router could improve.
     unavailable: usize,
-    waits: u32,
+    /// The pauses before further attempts.
+    backoff: Backoff,
 }
 
 impl History {
@@ -133,7 +135,7 @@ impl History {
             unconnected_in_a_row: 0,
             lost_in_a_row: 0,
             unavailable: 0,
-            waits: 0,
+            backoff: BACKOFF,
         }
     }
 
@@ -219,11 +221,8 @@ impl History {
     /// Exponential backoff with jitter, so that clients that failed together don't all retry at
     /// once.
     fn again(&mut self, at_least: Option<Duration>, elsewhere: bool) -> Next {
-        let wait = FIRST_WAIT
-            .saturating_mul(1 << self.waits.min(10))
-            .min(LONGEST_WAIT)
-            .mul_f64(rand::random_range(0.5..1.0));
-        self.waits += 1;
+        let jitter: f64 = rand::random_range(0.5..1.0);
+        let wait = self.backoff.take().mul_f64(jitter);
         Next::Again {
             wait: wait.max(at_least.unwrap_or_default()),
             elsewhere,

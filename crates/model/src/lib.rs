@@ -13,13 +13,14 @@
 //! * all [limits]
 //!
 //! This crate does no I/O, reads no clock and draws no random numbers. A type belongs here only if
-//! it is part of the domain, not merely because two crates need it. [`CollectTree`] is the
-//! exception: the largest crates have no better one in common.
+//! it is part of the domain, not merely because two crates need it. [`CollectTree`] and
+//! [`Backoff`] are the exceptions: their users have no better crate in common.
 
 #![warn(missing_docs)]
 
 pub mod address;
 pub mod archive;
+pub mod backoff;
 pub mod change;
 pub mod codec;
 mod collect;
@@ -46,6 +47,7 @@ pub mod vector;
 pub use archive::{
     Archive, ArchiveId, Backups, Bounds, Breakage, Closed, LoadFrom, Loading, RoundId, Rounds,
 };
+pub use backoff::Backoff;
 pub use change::{
     Backfill, Cause, Change, ChangePage, Cursor, Feed, IndexFault, IndexWrite, Progress,
     StreamRange,

@@ -26,14 +26,15 @@ use std::time::Duration;
 use coordination::records::RouterRecord;
 use coordination::registry;
 use coordination::{Coordination, Joined, SessionState};
-use model::{ClusterId, RouterId};
+use model::{Backoff, ClusterId, RouterId};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 use watchdog::tasks::{restarting, spawn_owned};
 
 use crate::core::access::{last_used, revoked};
-use crate::core::background::backoff::Backoff;
+use crate::core::background::backoff::jittered;
 use crate::core::background::report::follow;
 use crate::core::background::share;
 use crate::core::cluster::zookeeper;
@@ -91,7 +92,8 @@ async fn begin(
     record: &RouterRecord,
     cluster: &mut Option<ClusterId>,
 ) -> Result<Session, String> {
-    let mut backoff = Backoff::between(database.options.timing.coordination_backoff);
+    let (first_pause, longest_pause) = database.options.timing.coordination_backoff;
+    let mut backoff = Backoff::new(first_pause, longest_pause);
     let (mut told, mut told_format) = (false, false);
     loop {
         match try_begin(database, record, cluster).await {
@@ -113,7 +115,7 @@ async fn begin(
             }
         }
         told = true;
-        backoff.random_pause().await;
+        sleep(jittered(backoff.take())).await;
     }
 }
 

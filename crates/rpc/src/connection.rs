@@ -10,7 +10,7 @@ use arc_swap::ArcSwapOption;
 use environment::{Memory, Network};
 use futures::StreamExt as _;
 use locks::{Mutex, watch};
-use model::NodeId;
+use model::{Backoff, NodeId};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::Streaming;
@@ -167,7 +167,7 @@ impl Connection {
 
     async fn run(self: Arc<Self>, timing: Timing) {
         let (first_backoff, max_backoff) = timing.reconnect;
-        let mut backoff = first_backoff;
+        let mut backoff = Backoff::new(first_backoff, max_backoff);
         let mut address = self.address.subscribe();
         loop {
             let target = address.borrow_and_update().clone();
@@ -197,7 +197,7 @@ impl Connection {
             }
             // The last connection worked for a while, so this is not a series of failures.
             if begin.elapsed() > max_backoff + timing.connect_timeout {
-                backoff = first_backoff;
+                backoff.reset();
             }
             match failure {
                 None => {
@@ -207,7 +207,7 @@ impl Connection {
                         "the data node is shutting down and has closed the connection"
                     );
                 }
-                Some(reason) if backoff == first_backoff => {
+                Some(reason) if backoff.peek() == first_backoff => {
                     warn!(
                         node = %self.node,
                         address = %target,
@@ -217,8 +217,7 @@ impl Connection {
                 }
                 Some(_) => {}
             }
-            let wait = jittered(backoff);
-            backoff = (backoff * 2).min(max_backoff);
+            let wait = jittered(backoff.take());
             tokio::select! {
                 biased;
                 _ = address.changed() => {}

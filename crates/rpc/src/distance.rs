@@ -8,15 +8,18 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use model::Backoff;
 use tokio::time::{Instant, sleep};
 
 /// From this round trip on, a node is distant. Within a data centre, a round trip is shorter.
 pub const DISTANT: Duration = Duration::from_millis(5);
 
-/// The pause between two probes doubles from the first of these to the second.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_secs(5));
-/// The fewest probes that give a result, and the most that count.
-const PROBES: (usize, usize) = (3, 12);
+/// The pauses between probes.
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_secs(5));
+/// The fewest probes that give a result.
+const FEWEST_PROBES: usize = 3;
+/// The most probes that count.
+const MOST_PROBES: usize = 12;
 
 /// In microseconds, or 0 while it is unknown.
 #[derive(Debug, Default)]
@@ -35,20 +38,20 @@ impl RoundTrip {
 
     /// Probes until the future is dropped. A probe returns whether the node has answered.
     pub(crate) async fn measure<F: Future<Output = bool>>(&self, probe: impl Fn() -> F) -> ! {
-        let (mut times, mut pause) = (VecDeque::new(), PAUSES.0);
+        let mut times = VecDeque::new();
+        let mut pauses = PAUSES;
         loop {
             let sent = Instant::now();
             if probe().await {
-                times.truncate(PROBES.1 - 1);
+                times.truncate(MOST_PROBES - 1);
                 times.push_front(sent.elapsed());
             }
-            if times.len() >= PROBES.0
+            if times.len() >= FEWEST_PROBES
                 && let Some(&least) = times.iter().min()
             {
                 self.set(least);
             }
-            sleep(pause).await;
-            pause = PAUSES.1.min(pause * 2);
+            sleep(pauses.take()).await;
         }
     }
 }

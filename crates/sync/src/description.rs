@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::Error;
 use crate::keys::Schema;
-use crate::side::{Backoff, Side};
+use crate::side::{Retries, Side};
 
 const INDEXES: [&str; 3] = [
     "LocalSecondaryIndexes",
@@ -42,10 +42,11 @@ struct Answer {
 impl Description {
     /// Waits while the table is being created.
     pub(crate) async fn find(side: &Side, name: &str) -> Result<Option<Self>, Error> {
-        let (mut say_at, mut backoff) = (Some(side.now_millis() + 5000), Backoff::default());
+        let mut say_at = Some(side.now_millis() + 5000);
+        let mut retries = Retries::default();
         loop {
             match Self::now(side, name).await? {
-                Some(found) if found.table["TableStatus"] == "CREATING" => backoff.pause().await,
+                Some(found) if found.table["TableStatus"] == "CREATING" => retries.pause().await,
                 found => return Ok(found),
             }
             if say_at.take_if(|at| *at <= side.now_millis()).is_some() {

@@ -12,7 +12,7 @@ use tokio::sync::Mutex;
 
 use crate::Error;
 use crate::description::Description;
-use crate::side::{Backoff, Side};
+use crate::side::{Retries, Side};
 use crate::tags::{DELETED, PROMOTED, Tags, WHOLE};
 
 const TERM_MILLIS: u64 = 3000;
@@ -81,7 +81,8 @@ impl Lease {
             visible_at,
             ..
         } = &*self.0;
-        let (mut until, mut backoff) = (self.0.until.lock().await, Backoff::default());
+        let mut until = self.0.until.lock().await;
+        let mut retries = Retries::default();
         let mut late_answers = 0_u64;
         while let Some(end) = *until {
             if target.now_millis() < end || mutant!(SyncLeaseNeverEnds) && end > 0 {
@@ -98,7 +99,7 @@ impl Lease {
                 *until = Some(sent + TERM_MILLIS);
                 late_answers += 1;
             } else if sent < *visible_at && tags.get(PROMOTED) != Some(self.id()) {
-                backoff.pause().await;
+                retries.pause().await;
             } else {
                 *until = None;
             }

@@ -17,7 +17,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use crate::description::{self, Description};
-use crate::side::{Backoff, Side};
+use crate::side::{Retries, Side};
 use crate::tags::{OWNER, PROMOTED, Tags, VIEW, WHOLE};
 use crate::{Context, Error, Server, lease, tables};
 
@@ -201,9 +201,9 @@ impl Follower {
             let text = format!("{name}: waiting for the tag which says that the copy is whole");
             target.context().watcher.say(&text);
         }
-        let mut backoff = Backoff::default();
+        let mut retries = Retries::default();
         while is_partial(&tags) && target.now_millis() < visible_at {
-            backoff.pause().await;
+            retries.pause().await;
             tags = Tags::read(target, &table).await?;
         }
         if is_partial(&tags) {
@@ -298,7 +298,7 @@ impl Follower {
                 return result;
             }
         }
-        let mut backoff = Backoff::default();
+        let mut retries = Retries::default();
         while Description::get(target, name).await?.table["TableStatus"] == "UPDATING" {
             if Instant::now() >= deadline {
                 let text = format!(
@@ -307,7 +307,7 @@ impl Follower {
                 target.context().watcher.warn(&text);
                 break;
             }
-            backoff.pause().await;
+            retries.pause().await;
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::keys::{Key, Schema};
 use crate::limits::{Held, Memory};
-use crate::side::{Backoff, Side};
+use crate::side::{Retries, Side};
 use crate::{Error, Fault};
 
 /// The room for an answer of unknown size. A megabyte of tiny attributes is several as JSON.
@@ -170,14 +170,14 @@ impl Items {
 
     /// Reads some of these distinct keys, and removes them from the list.
     pub(crate) async fn get(&self, keys: &mut Vec<Key>) -> Result<Found, Error> {
-        let mut backoff = Backoff::default();
+        let mut retries = Retries::default();
         while !keys.is_empty() {
             let found = self.get_once(keys).await?;
             if !found.items.is_empty() {
                 return Ok(found);
             }
             drop(found);
-            backoff.pause().await;
+            retries.pause().await;
         }
         Ok(Found::default())
     }
@@ -264,7 +264,8 @@ impl Items {
                 .as_array()
                 .is_some_and(|it| it.len() == 1);
         let mut lost = 0;
-        let (request, mut backoff) = (Bytes::from(request.to_string()), Backoff::default());
+        let request = Bytes::from(request.to_string());
+        let mut retries = Retries::default();
         loop {
             let held = memory.take(ANSWER_BYTES).await;
             if let Some(rate) = rate {
@@ -279,7 +280,7 @@ impl Items {
             if lost == MAX_LOST_ANSWERS && !is_single {
                 return Ok(None);
             }
-            match side.recover(operation, fault, &mut backoff).await {
+            match side.recover(operation, fault, &mut retries).await {
                 Err(error) if error.is("ResourceNotFoundException") => {
                     return Err(crate::description::missing(side, table));
                 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use locks::Mutex;
+use model::Backoff;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -22,10 +23,15 @@ const FIRST_CONTACT: Duration = Duration::from_secs(1);
 const BUSY_TIMEOUT: Duration = Duration::from_mins(5);
 /// A request that fails more often shows an outage.
 const QUIET_FAILURES: u32 = 2;
+/// The pauses between the attempts of one request, before jitter.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_millis(1600));
+/// The same after the side has throttled the request.
+const THROTTLED_BACKOFF: Backoff = Backoff::new(BACKOFF.first(), Duration::from_millis(3200));
 
-/// The growing pauses between the attempts of one request.
+/// The failed attempts of one request: their number, and what they have shown about the side.
 #[derive(Debug, Default)]
-pub(crate) struct Backoff {
+pub(crate) struct Retries {
+    /// The number of pauses so far.
     pauses: u32,
     /// Then the pauses grow well beyond those between idle reads.
     is_throttled: bool,
@@ -33,10 +39,15 @@ pub(crate) struct Backoff {
     outage: Option<Arc<()>>,
 }
 
-impl Backoff {
+impl Retries {
+    /// Sleeps for a random time between half of the next pause and all of it.
     pub(crate) async fn pause(&mut self) {
-        let doublings = if self.is_throttled { 6 } else { 5 };
-        let most = 50_u64 << self.pauses.min(doublings);
+        let backoff = if self.is_throttled {
+            THROTTLED_BACKOFF
+        } else {
+            BACKOFF
+        };
+        let most = backoff.after(self.pauses).as_millis() as u64;
         self.pauses = self.pauses.saturating_add(1);
         let millis = rand::random_range(most / 2..=most);
         sleep(Duration::from_millis(millis)).await;
@@ -112,11 +123,12 @@ impl Side {
         operation: &'static str,
         request: &Value,
     ) -> Result<Bytes, Error> {
-        let (request, mut backoff) = (Bytes::from(request.to_string()), Backoff::default());
+        let request = Bytes::from(request.to_string());
+        let mut retries = Retries::default();
         loop {
             match self.attempt(operation, request.clone()).await {
                 Ok(answer) => return Ok(answer),
-                Err(fault) => self.recover(operation, fault, &mut backoff).await?,
+                Err(fault) => self.recover(operation, fault, &mut retries).await?,
             }
         }
     }
@@ -151,7 +163,8 @@ impl Side {
         request: &Value,
         check: impl Fn() -> F,
     ) -> Result<(), Error> {
-        let (mut backoff, deadline) = (Backoff::default(), Instant::now() + BUSY_TIMEOUT);
+        let mut retries = Retries::default();
+        let deadline = Instant::now() + BUSY_TIMEOUT;
         // AWS allows only a few changes at a time.
         let is_busy = |error: &Error| {
             error.is("LimitExceededException")
@@ -163,8 +176,8 @@ impl Side {
             let Err(fault) = self.attempt(operation, request.to_string().into()).await else {
                 return Ok(());
             };
-            match self.recover(operation, fault, &mut backoff).await {
-                Err(error) if is_busy(&error) && Instant::now() < deadline => backoff.pause().await,
+            match self.recover(operation, fault, &mut retries).await {
+                Err(error) if is_busy(&error) && Instant::now() < deadline => retries.pause().await,
                 other => other?,
             }
         }
@@ -172,9 +185,9 @@ impl Side {
 
     /// Waits until a request can leave at once.
     pub(crate) async fn prepare(&self) -> Result<(), Error> {
-        let mut backoff = Backoff::default();
+        let mut retries = Retries::default();
         while let Err(fault) = in_time(self.0.server.prepare()).await {
-            self.recover("a request", fault, &mut backoff).await?;
+            self.recover("a request", fault, &mut retries).await?;
         }
         Ok(())
     }
@@ -201,9 +214,9 @@ impl Side {
         &self,
         operation: &str,
         fault: Fault,
-        backoff: &mut Backoff,
+        retries: &mut Retries,
     ) -> Result<(), Error> {
-        let lasts = backoff.pauses >= QUIET_FAILURES;
+        let lasts = retries.pauses >= QUIET_FAILURES;
         let watcher = &self.0.context.watcher;
         let has_answered = self.0.has_answered.load(Relaxed);
         let denied = |reason| Err(Error::Denied(format!("{self}: {reason}")));
@@ -215,7 +228,7 @@ impl Side {
                 return Err(Error::Refused { exception, message });
             }
             Fault::Throttled(reason) => {
-                backoff.is_throttled = true;
+                retries.is_throttled = true;
                 if lasts && !self.0.has_throttled.swap(true, Relaxed) {
                     watcher.warn(&format!(
                         "{self} throttles {operation} ({reason}): slowing down"
@@ -224,7 +237,7 @@ impl Side {
             }
             Fault::Unsent(reason) | Fault::Unknown(reason) | Fault::Unsecured(reason) => {
                 if has_answered {
-                    if lasts && self.join_outage(backoff) {
+                    if lasts && self.join_outage(retries) {
                         watcher.warn(&format!(
                             "{self} is unavailable for {operation} ({reason}): waiting for it"
                         ));
@@ -236,17 +249,17 @@ impl Side {
                 }
             }
         }
-        backoff.pause().await;
+        retries.pause().await;
         Ok(())
     }
 
     /// Returns whether the outage is new.
-    fn join_outage(&self, backoff: &mut Backoff) -> bool {
+    fn join_outage(&self, retries: &mut Retries) -> bool {
         let mut outage = self.0.outage.lock();
         let present = outage.as_ref().and_then(Weak::upgrade);
         let is_new = present.is_none();
         *outage = Some(Arc::downgrade(
-            backoff.outage.insert(present.unwrap_or_default()),
+            retries.outage.insert(present.unwrap_or_default()),
         ));
         is_new
     }

@@ -10,7 +10,7 @@ use crate::description::{self, Description};
 use crate::keys::Schema;
 use crate::lease::{self, Lease};
 use crate::read::Items;
-use crate::side::{Backoff, Side};
+use crate::side::{Retries, Side};
 use crate::tags::{OWNER, PROMOTED, Tags, WHOLE};
 use crate::{Error, Options, indexes, triggers};
 
@@ -222,7 +222,7 @@ async fn warn_of_tags(target: &Side, to: &Description, of_source: &Tags) -> Resu
 async fn create(target: &Side, from: &Description, tags: &Tags) -> Result<Description, Error> {
     let (name, mut request) = (&from.name, from.creation());
     request["Tags"] = tags.list();
-    let mut backoff = Backoff::default();
+    let mut retries = Retries::default();
     for _ in 0..CREATION_LOOKS {
         match target.change("CreateTable", &request, || ok(())).await {
             Ok(()) => target
@@ -237,7 +237,7 @@ async fn create(target: &Side, from: &Description, tags: &Tags) -> Result<Descri
             from.check_target(&created)?;
             return Ok(created);
         }
-        backoff.pause().await;
+        retries.pause().await;
     }
     Err(Error::Failed(format!(
         "{target} is still deleting a table `{name}`: try again when it is gone"

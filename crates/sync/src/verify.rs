@@ -16,6 +16,7 @@ use std::time::Duration;
 use futures::channel::mpsc::{UnboundedSender, unbounded};
 use futures::future::{try_join, try_join_all};
 use futures::{FutureExt, StreamExt, TryStreamExt};
+use model::Backoff;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -37,8 +38,9 @@ const SUSPECTS_BYTES: usize = 4 << 20;
 /// The memory of a suspect without its key, and of a group's task.
 const SUSPECT_BYTES: usize = 256;
 const GROUP_BYTES: usize = 4096;
-const FIRST_PAUSE: Duration = Duration::from_millis(200);
-const LONGEST_PAUSE: Duration = Duration::from_millis(1300);
+/// The pauses before suspects are read again.
+const RECHECK_PAUSES: Backoff =
+    Backoff::new(Duration::from_millis(200), Duration::from_millis(1300));
 
 /// The result of a comparison.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -263,10 +265,10 @@ impl Comparison {
     }
 
     async fn recheck(&self, (mut group, _held): Group) -> Result<(), Error> {
-        let (counts, mut pause) = (&self.counts, FIRST_PAUSE);
+        let counts = &self.counts;
+        let mut pauses = RECHECK_PAUSES;
         while !group.is_empty() {
-            sleep(pause).await;
-            pause = LONGEST_PAUSE.min(pause * 2);
+            sleep(pauses.take()).await;
             let keys: Vec<_> = group.iter().map(|it| it.0.clone()).collect();
             // Taken first, so that an outage during the reads leaves `sync` another pause.
             let now = self.side.now_millis();

@@ -18,7 +18,7 @@ use crate::indexes::Surplus;
 use crate::keys::Key;
 use crate::limits::Memory;
 use crate::shared::{Shared, joined};
-use crate::side::{Backoff, Side};
+use crate::side::{Retries, Side};
 use crate::tables::Pair;
 use crate::{Error, Fault};
 
@@ -123,16 +123,16 @@ impl Writer {
 
     async fn write_batch(&self, batch: Vec<Write>) -> Result<(), Error> {
         let mut parts = vec![batch];
-        let mut backoff = Backoff::default();
+        let mut retries = Retries::default();
         while let Some(mut part) = parts.pop() {
             let before = part.len();
             match self.attempt(&mut part).await? {
                 None if part.is_empty() => continue,
                 None => {
                     if part.len() < before {
-                        backoff = Backoff::default();
+                        retries = Retries::default();
                     }
-                    backoff.pause().await;
+                    retries.pause().await;
                 }
                 Some(Fault::Refused { exception, message }) if blames_an_item(&exception) => {
                     if let [(key, _)] = part.as_slice() {
@@ -144,7 +144,7 @@ impl Writer {
                     parts.push(part.split_off(before / 2));
                 }
                 Some(fault) => {
-                    let recovered = self.target.recover(OPERATION, fault, &mut backoff).await;
+                    let recovered = self.target.recover(OPERATION, fault, &mut retries).await;
                     recovered.map_err(|error| self.explain(error))?;
                 }
             }

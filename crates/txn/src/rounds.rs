@@ -19,6 +19,8 @@
 
 use std::time::Duration;
 
+use model::Backoff;
+
 /// The maximum number of rounds of one `TransactGet`.
 const MAX_ROUNDS: u32 = 24;
 
@@ -51,19 +53,20 @@ pub struct Rounds {
     made: u32,
     /// The number of rounds that saw a lock or a change.
     failed: u32,
-    pause: (Duration, Duration),
+    /// The pauses after such rounds.
+    backoff: Backoff,
 }
 
 impl Rounds {
-    /// Creates the state before the first round. `pause` holds the pause after the first failed
-    /// round, and the maximum pause. The keys are in so many `shards`.
-    pub fn new(shards: usize, pause: (Duration, Duration)) -> Self {
+    /// Creates the state before the first round. The keys are in so many `shards`, and `backoff`
+    /// gives the pauses after failed rounds.
+    pub fn new(shards: usize, backoff: Backoff) -> Self {
         Self {
             first: None,
             is_one_shard: shards == 1,
             made: 0,
             failed: 0,
-            pause,
+            backoff,
         }
     }
 
@@ -87,9 +90,7 @@ impl Rounds {
             return Verdict::Again(Duration::ZERO);
         }
         self.failed += 1;
-        let (first, most) = self.pause;
-        let pause = first * 2u32.saturating_pow((self.failed - 1).min(10));
-        Verdict::Again(pause.min(most))
+        Verdict::Again(self.backoff.after(self.failed - 1))
     }
 }
 
@@ -97,7 +98,7 @@ impl Rounds {
 mod tests {
     use super::*;
 
-    const PAUSE: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(50));
+    const PAUSE: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_millis(50));
 
     fn rounds() -> Rounds {
         Rounds::new(2, PAUSE)

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use model::{
-    CancellationReason, Condition, Timestamp, TransactionId, TransactionState,
+    Backoff, CancellationReason, Condition, Timestamp, TransactionId, TransactionState,
     limits::REMEMBERED_DELETES,
 };
 use txn::coordinator::{Conclusion, Effect, Event};
@@ -474,7 +474,7 @@ pub(crate) fn read(
     mut between: impl FnMut(&mut World, usize, usize),
 ) -> Option<Vec<Option<Value>>> {
     let pause = std::time::Duration::from_millis(1);
-    let mut rounds = Rounds::new(2, (pause, pause));
+    let mut rounds = Rounds::new(2, Backoff::new(pause, pause));
     for round in 0.. {
         let mut values = Vec::new();
         let mut seen = Vec::new();

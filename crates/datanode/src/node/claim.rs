@@ -19,12 +19,11 @@ use coordination::SharedCoordination;
 use coordination::records::LiveNodeRecord;
 use coordination::registry;
 use futures::future::BoxFuture;
+use model::Backoff;
 use tokio::time::Sleep;
 
-/// The pause after the first failed attempt. It doubles after each further failure.
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
-/// The longest pause.
-const LONGEST_PAUSE: Duration = Duration::from_secs(8);
+/// The pauses after failed attempts.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(8));
 
 /// See the [module](self).
 pub(super) struct Claim {
@@ -35,7 +34,7 @@ pub(super) struct Claim {
     /// `renew` was called during an attempt.
     again: bool,
     registered: bool,
-    pause: Duration,
+    backoff: Backoff,
 }
 
 enum Stage {
@@ -59,7 +58,7 @@ impl Claim {
             stage: Stage::Settled,
             again: false,
             registered: false,
-            pause: FIRST_PAUSE,
+            backoff: BACKOFF,
         };
         claim.renew();
         claim
@@ -98,7 +97,7 @@ impl Claim {
                         continue;
                     }
                     self.registered = true;
-                    self.pause = FIRST_PAUSE;
+                    self.backoff.reset();
                     if !std::mem::take(&mut self.again) {
                         return Ok(());
                     }
@@ -117,9 +116,8 @@ impl Claim {
         if !can_help {
             return Err(error);
         }
-        let pause = self.pause;
+        let pause = self.backoff.take();
         tracing::warn!(%error, ?pause, "can't register the node, retrying");
-        self.pause = LONGEST_PAUSE.min(2 * pause);
         self.again = false;
         self.stage = Stage::Pause(Box::pin(tokio::time::sleep(pause)));
         Ok(())
@@ -220,7 +218,7 @@ mod tests {
         taken.await.unwrap();
         claim.renew();
         // Long enough for an attempt that reaches its time limit, and for the next one.
-        let waits = timeout(FIRST_PAUSE * 2, claim.settled()).await;
+        let waits = timeout(BACKOFF.first() * 2, claim.settled()).await;
         assert!(waits.is_err(), "{waits:?}");
         assert!(!claim.is_settled());
         intruder.close().await;
@@ -242,7 +240,7 @@ mod tests {
             .await
             .unwrap();
         let mut claim = Claim::begin(session.clone(), live("here", 1), SHORT);
-        assert!(timeout(FIRST_PAUSE / 4, claim.settled()).await.is_err());
+        assert!(timeout(BACKOFF.first() / 4, claim.settled()).await.is_err());
         session.delete(&path, 0).await.unwrap();
         settle(&mut claim).await.unwrap();
     }

@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::{Client, Reason};
+use model::Backoff;
 use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 
 use super::backup::wait::TEMPORARY;
 use crate::failure::Failure;
 
-const FIRST_PAUSE: Duration = Duration::from_millis(20);
-const MAX_PAUSE: Duration = Duration::from_secs(1);
+/// The pauses between the attempts of a call, before jitter.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
 
 /// Repeats a call while the cluster is unavailable or busy, or another write comes between.
 /// `limit` counts from the first failure, so that a router that hangs does not use it up.
@@ -22,7 +23,7 @@ pub(super) async fn call(
     request: &str,
 ) -> Result<Bytes, Failure> {
     let mut first_failure = None;
-    let mut pause = FIRST_PAUSE;
+    let mut backoff = BACKOFF;
     loop {
         let failure = match client.dynamodb(operation, request).await {
             Ok(response) => return Ok(response),
@@ -33,8 +34,7 @@ pub(super) async fn call(
         if !may_pass || first_failure.get_or_insert_with(Instant::now).elapsed() >= limit {
             return Err(explain(failure));
         }
-        sleep(pause.mul_f64(rand::random_range(0.5..1.0))).await;
-        pause = (pause * 2).min(MAX_PAUSE);
+        sleep(backoff.take().mul_f64(rand::random_range(0.5..1.0))).await;
     }
 }
 

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use client::{Client, TransactItem};
+use model::Backoff;
 use tokio::time::{Instant, sleep};
 
 use super::condition::ItemConditions;
@@ -25,8 +26,7 @@ With a token the same command can be run again, until 10 minutes after its end, 
 after exit code 6 (outcome unknown). For another transaction take another token.";
 
 /// Pause before a transaction is retried after a conflict. It doubles with each retry.
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
 /// With less time left there is no further retry, because its outcome could remain unknown.
 const LEAST_TIME: Duration = Duration::from_millis(500);
 
@@ -89,7 +89,7 @@ async fn outlast_conflicts<T>(
     attempt: impl AsyncFn(Client) -> Result<T, client::Error>,
 ) -> Result<T, client::Error> {
     let deadline = Instant::now() + context.data_timeout;
-    let mut pause = FIRST_PAUSE;
+    let mut backoff = BACKOFF;
     loop {
         let left = deadline.saturating_duration_since(Instant::now());
         let error = match attempt(context.client.with_timeout(left)).await {
@@ -97,12 +97,11 @@ async fn outlast_conflicts<T>(
             ended => return ended,
         };
         // A random pause, so that two conflicting transactions don't meet again.
-        let wait = pause.mul_f64(rand::random_range(0.5..1.5));
+        let wait = backoff.take().mul_f64(rand::random_range(0.5..1.5));
         if Instant::now() + wait + LEAST_TIME > deadline {
             return Err(error);
         }
         sleep(wait).await;
-        pause = (pause * 2).min(LONGEST_PAUSE);
     }
 }
 

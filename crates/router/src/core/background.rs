@@ -6,7 +6,7 @@
 //!
 //! | part | does |
 //! |---|---|
-//! | [`backoff`] | pauses between attempts |
+//! | [`backoff`] | gives the usual pauses between attempts, and jitter |
 //! | [`roster`] | decides which router does a piece of work |
 //! | [`share`] | says what this router offers, and which work it owns |
 //! | [`store_writes`] | decides whether it can write to the backup store |

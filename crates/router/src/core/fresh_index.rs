@@ -14,15 +14,13 @@ use std::time::Duration;
 
 use api::Error;
 use futures::{StreamExt as _, stream};
-use model::{HashRange, KeyHash, Progress, Table, TableId};
+use model::{Backoff, HashRange, KeyHash, Progress, Table, TableId};
 use tokio::time::{Instant, sleep, timeout_at};
-
-use crate::core::background::backoff::Backoff;
 
 /// After this time the caller reads the index as it is.
 const LONGEST_WAIT: Duration = Duration::from_secs(1);
 /// The first and the longest pause between two questions to a shard.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(32));
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_millis(32));
 /// How many shards are asked at a time.
 const AT_ONCE: usize = 64;
 
@@ -43,7 +41,8 @@ where
     let deadline = deadline.min(Instant::now() + LONGEST_WAIT);
     let progress = &progress;
     let until_fed = |mut left: HashRange| async move {
-        let (mut target, mut backoff) = (None, Backoff::between(PAUSES));
+        let mut target = None;
+        let mut backoff = PAUSES;
         loop {
             if let Ok((progress, hashes)) = progress(KeyHash(left.first), deadline).await {
                 let last = *target.get_or_insert(progress.last);
@@ -56,7 +55,7 @@ where
                     continue;
                 }
             }
-            backoff.pause().await;
+            sleep(backoff.take()).await;
         }
     };
     let fresh = async {
@@ -68,7 +67,7 @@ where
             match page(deadline).await {
                 Ok(page) => return Some(page),
                 Err(error) if error.reason == api::Reason::InvalidRequest => return None,
-                Err(_) => sleep(PAUSES.1).await,
+                Err(_) => sleep(PAUSES.longest()).await,
             }
         }
     };

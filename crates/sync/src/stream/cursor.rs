@@ -15,7 +15,7 @@ use super::{After, Change, Effect, RETENTION_MILLIS};
 use crate::Error;
 use crate::keys::Schema;
 use crate::limits::Held;
-use crate::side::Backoff;
+use crate::side::Retries;
 
 pub(super) const TRIMMED: &str = "TrimmedDataAccessException";
 /// After so many empty pages in a row, another server's shard is probably at its end.
@@ -314,7 +314,8 @@ async fn send(
     request: &Value,
 ) -> Result<(Bytes, Held, Now), Error> {
     let request = Bytes::from(request.to_string());
-    let (mut backoff, mut is_stalled) = (Backoff::default(), false);
+    let mut retries = Retries::default();
+    let mut is_stalled = false;
     loop {
         let memory = source.share.reserve(is_stalled).await;
         let (sent, began) = (source.now(), Instant::now());
@@ -324,7 +325,7 @@ async fn send(
         };
         drop(memory);
         is_stalled = began.elapsed() >= Duration::from_secs(1);
-        source.side.recover(operation, fault, &mut backoff).await?;
+        source.side.recover(operation, fault, &mut retries).await?;
         sleep_until(began + Duration::from_millis(FOREIGN_GAP_MILLIS)).await;
     }
 }

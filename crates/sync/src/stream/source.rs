@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::limits::{Limits, Share};
 use crate::Error;
 use crate::keys::Schema;
-use crate::side::{Backoff, Side};
+use crate::side::{Retries, Side};
 use crate::tables::Pair;
 
 pub(super) const NOT_FOUND: &str = "ResourceNotFoundException";
@@ -119,14 +119,15 @@ impl Source {
 
     async fn describe(&self, request: &Value) -> Result<Answer, Error> {
         const OPERATION: &str = "DescribeStream";
-        let (request, mut backoff) = (Bytes::from(request.to_string()), Backoff::default());
+        let request = Bytes::from(request.to_string());
+        let mut retries = Retries::default();
         loop {
             if !self.is_ours {
                 self.share.turn_to_list().await;
             }
             match self.side.attempt(OPERATION, request.clone()).await {
                 Ok(answer) => return self.side.parse(OPERATION, &answer),
-                Err(fault) => self.side.recover(OPERATION, fault, &mut backoff).await?,
+                Err(fault) => self.side.recover(OPERATION, fault, &mut retries).await?,
             }
         }
     }

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use api::Reason;
 use futures::future::select_all;
-use model::{Command, EncodedCommand, NodeId, Response, ShardId, Upkeep, limits};
+use model::{Backoff, Command, EncodedCommand, NodeId, Response, ShardId, Upkeep, limits};
 use rpc::Answer;
 use tokio::time::{Instant, sleep};
 
@@ -22,7 +22,9 @@ use super::{ATTEMPT, Links, operation};
 /// The longest time for which a node keeps a request. A dead connection ends it much earlier.
 const LONGEST_ATTEMPT: Duration = Duration::from_millis(limits::MAX_DATA_DEADLINE_MILLIS);
 /// The first and the longest pause before a command is sent again.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(500));
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(500));
+/// The time limits of consecutive probes.
+const PROBE_TIMEOUTS: Backoff = Backoff::new(ATTEMPT, LONGEST_ATTEMPT);
 /// The answers of two commands that are applied together arrive within this time.
 const GRACE: Duration = Duration::from_millis(200);
 /// The pause before each probe of another replica.
@@ -40,9 +42,10 @@ async fn unless_stuck<F: Future<Output = Option<Answer>>>(
     probe: impl Fn(Duration) -> F,
 ) -> Option<Answer> {
     let stuck = async {
-        let mut limit = ATTEMPT;
+        let mut timeouts = PROBE_TIMEOUTS;
         loop {
             sleep(ATTEMPT).await;
+            let limit = timeouts.take();
             let begun = Instant::now();
             let answer = Box::pin(probe(limit)).await;
             let has_leader = answer.as_ref().is_some_and(|it| it.leader.is_some());
@@ -58,7 +61,6 @@ async fn unless_stuck<F: Future<Output = Option<Answer>>>(
             if !is_busy && !hands_over {
                 return sleep(GRACE).await;
             }
-            limit = (2 * limit).min(LONGEST_ATTEMPT);
         }
     };
     tokio::select! {
@@ -81,9 +83,11 @@ async fn other_leader<F: Future<Output = Option<Answer>>>(
     let mut searches = Vec::new();
     for &node in others {
         searches.push(Box::pin(async move {
-            let mut limit = ATTEMPT;
-            while !probe(node, limit).await.is_some_and(|it| is_applied(&it)) {
-                limit = (2 * limit).min(LONGEST_ATTEMPT);
+            let mut timeouts = PROBE_TIMEOUTS;
+            while !probe(node, timeouts.take())
+                .await
+                .is_some_and(|it| is_applied(&it))
+            {
                 sleep(SEARCH_PAUSE).await;
             }
             node
@@ -113,7 +117,9 @@ impl Links {
             }),
             _ => None,
         };
-        let (command, mut pause, mut attempts) = (encode(upkeep), BACKOFF.0, 0);
+        let command = encode(upkeep);
+        let mut backoff = BACKOFF;
+        let mut attempts = 0;
         loop {
             let own = || probe.is_none().then(|| vec![self.node]);
             let mut nodes = self.place(shard).or_else(own)?;
@@ -155,8 +161,7 @@ impl Links {
                 }) if error.moved_at().is_some() => return None,
                 _ => {}
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(BACKOFF.1);
+            sleep(backoff.take()).await;
             attempts += 1;
         }
     }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
+use model::Backoff;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
@@ -13,7 +14,7 @@ use crate::failure::Failure;
 use crate::output;
 
 /// Pause between two checks: initial and maximum.
-const PAUSE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(500));
+const PAUSE: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_millis(500));
 /// After this time without progress, the command asks for the reason.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(5);
 /// The exit codes for "unavailable or busy" and "outcome unknown".
@@ -59,7 +60,7 @@ pub(crate) async fn for_each(
 ) -> Result<(), Failure> {
     let bar = bar(unit);
     let mut latest: Vec<_> = requests.iter().map(|_| Progress::default()).collect();
-    let mut pause = PAUSE.0;
+    let mut backoff = PAUSE;
     let (mut delays, mut quiet_since) = (Delays::default(), Instant::now());
     loop {
         for (index, slot) in latest.iter_mut().enumerate().filter(|it| !it.1.has_ended) {
@@ -87,8 +88,7 @@ pub(crate) async fn for_each(
             quiet_since = Instant::now();
         }
         bar.set_position(done);
-        sleep(pause).await;
-        pause = (pause * 2).min(PAUSE.1);
+        sleep(backoff.take()).await;
     }
 }
 
@@ -103,7 +103,7 @@ async fn retried(context: &Context, operation: &str, request: &Value) -> Result<
                     && started.elapsed() < context.admin_timeout => {}
             response => return response,
         }
-        sleep(PAUSE.1).await;
+        sleep(PAUSE.longest()).await;
     }
 }
 

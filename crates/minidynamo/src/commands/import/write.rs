@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use client::{Client, Reason};
+use model::Backoff;
 use model::limits::MAX_ITEM_BYTES;
 use serde::Deserialize;
 use serde_json::Value;
@@ -16,7 +17,7 @@ use super::large;
 use crate::failure::Failure;
 
 /// Pause before items are sent again that the cluster could not take: initial and maximum.
-const PAUSE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
+const PAUSE: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
 
 /// If the router refuses the batch, this writes the items one by one, to find the line.
 pub(super) async fn batch(client: &Client, batch: &Batch) -> Result<(), Failure> {
@@ -64,7 +65,8 @@ async fn put(
     }
     request.push_str("]}}");
     request = dynamodb::item_file::with_exponents(request.as_bytes()).unwrap_or(request);
-    let (mut pause, mut was_unknown) = (PAUSE.0, false);
+    let mut backoff = PAUSE;
+    let mut was_unknown = false;
     loop {
         match client.dynamodb("BatchWriteItem", &request).await {
             Ok(response) => match unprocessed(&response)? {
@@ -79,8 +81,7 @@ async fn put(
             }
             Err(error) => return Err(error.into()),
         }
-        sleep(pause).await;
-        pause = (pause * 2).min(PAUSE.1);
+        sleep(backoff.take()).await;
     }
 }
 

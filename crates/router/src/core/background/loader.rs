@@ -11,9 +11,10 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use model::{
     CollectTree as _, Command, HashRange, IndexWrite, KeyHash, Response, Table, TableId, Upkeep,
 };
+use tokio::time::sleep;
 
 use super::Error;
-use super::backoff::Backoff;
+use super::backoff::DEFAULT_BACKOFF;
 use super::shards::{self, AT_ONCE};
 use crate::core::admin::Admin;
 
@@ -135,7 +136,8 @@ impl<'a> Loader<'a> {
         mut slice: Option<Slice>,
     ) -> Result<u64, Error> {
         let operation = model::Operation::from(Command::from(load));
-        let (mut backoff, mut attempts) = (Backoff::new(), 1);
+        let mut backoff = DEFAULT_BACKOFF;
+        let mut attempts = 1;
         loop {
             match shards::send(self.admin, self.table, shard, operation.clone()).await {
                 Ok(Response::Cursor(cursor)) => return Ok(cursor.position),
@@ -144,7 +146,7 @@ impl<'a> Loader<'a> {
                 Err(_) => attempts += 1,
             }
             drop(slice.take());
-            backoff.pause().await;
+            sleep(backoff.take()).await;
         }
     }
 

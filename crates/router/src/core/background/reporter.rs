@@ -8,10 +8,10 @@ use std::time::Duration;
 use coordination::records::{BackupsRecord, OversizedShard};
 use locks::Mutex;
 use model::TableId;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use tracing::debug;
 
-use super::backoff::Backoff;
+use super::backoff::DEFAULT_BACKOFF;
 use super::trigger_health::{Gauges, TriggerReport};
 
 /// The record names this many troubles of each kind, of at most this many characters. So it fits
@@ -158,7 +158,7 @@ impl Reporter<'_> {
         &self,
         attempt: impl Fn() -> F,
     ) -> T {
-        let mut backoff = Backoff::new();
+        let mut backoff = DEFAULT_BACKOFF;
         loop {
             match attempt().await {
                 Ok(done) => {
@@ -167,7 +167,7 @@ impl Reporter<'_> {
                 }
                 Err(error) => self.trouble(Some(error.to_string())),
             }
-            backoff.pause().await;
+            sleep(backoff.take()).await;
         }
     }
 }
@@ -208,7 +208,7 @@ mod tests {
         let reports = Reports::default();
         let mut waits = reports.waits();
         waits.set([wait("lasts", "first"), wait("ends", "first")]);
-        tokio::time::sleep(GRACE).await;
+        sleep(GRACE).await;
         waits.set([wait("lasts", "this router\nfails"), wait("begins", "first")]);
         let named = Vec::from_iter(reports.lasting("router a").waits);
         assert_eq!(named, [wait("lasts", "router a fails")]);

@@ -13,10 +13,10 @@ use locks::{Mutex, watch};
 use model::job::{Job, JobId};
 use model::{CollectTree as _, LoadFrom, RouterId, Table, TableId};
 use tokio::sync::Notify;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use tracing::debug;
 
-use super::backoff::Backoff;
+use super::backoff::DEFAULT_BACKOFF;
 use super::encryption;
 use super::key_record::Holder;
 use super::protection::BackupPolicy;
@@ -340,13 +340,14 @@ pub(crate) fn is_controller(admin: &Admin) -> bool {
 
 /// Reads the roster, until that succeeds.
 pub(crate) async fn refresh(admin: &Admin, store: &dyn Coordination) {
-    let (share, mut backoff) = (&admin.shared.share, Backoff::new());
+    let share = &admin.shared.share;
+    let mut backoff = DEFAULT_BACKOFF;
     let mut roster = loop {
         match read(store).await {
             Ok(roster) => break roster,
             Err(error) => debug!(%error, "can't read the other routers now"),
         }
-        backoff.pause().await;
+        sleep(backoff.take()).await;
     };
     if mutant!(DeadRouterKeepsShare) {
         for (id, router) in share.roster().routers.clone() {
@@ -379,11 +380,11 @@ pub(crate) async fn read_controller(
 
 /// Sets a watch, until that succeeds.
 pub(crate) async fn watch(store: &dyn Coordination, node: &Node) -> Watch {
-    let mut backoff = Backoff::new();
+    let mut backoff = DEFAULT_BACKOFF;
     loop {
         match store.watch(&node.path()).await {
             Ok(watch) => return watch,
-            Err(_) => backoff.pause().await,
+            Err(_) => sleep(backoff.take()).await,
         }
     }
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 use api::internal::{ChangeHint, WatchChangesRequest};
 use environment::Duties;
 use locks::{Mutex, watch};
-use model::{NodeId, TableId};
+use model::{Backoff, NodeId, TableId};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
@@ -176,17 +176,16 @@ impl DataNodes {
 
     async fn watch_node(self: Arc<Self>, node: NodeId, tables: Vec<u64>) -> Infallible {
         let (shortest, longest) = self.timing.connections.reconnect;
-        let mut pause = shortest;
+        let mut backoff = Backoff::new(shortest, longest);
         loop {
             let begun = Instant::now();
             if let Err(status) = self.receive_hints(node, tables.clone()).await {
                 debug!(%node, reason = status.message(), "a data node does not report changes");
             }
             if begun.elapsed() > longest {
-                pause = shortest;
+                backoff.reset();
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(longest);
+            sleep(backoff.take()).await;
         }
     }
 

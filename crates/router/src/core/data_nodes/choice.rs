@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use model::{NodeId, Operation, Read, ShardId};
+use model::{Backoff, NodeId, Operation, Read, ShardId};
 use rand::seq::SliceRandom as _;
 use rpc::Standing;
 use smallvec::SmallVec;
@@ -14,7 +14,7 @@ use super::DataNodes;
 use super::policy::{Kind, Limits};
 
 /// Pause between two rounds over a shard's replicas: initial and maximum.
-const ROUND_BACKOFF: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
+const ROUND_BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(200));
 /// After a near replica has failed to serve a read, the router asks the leader for this long.
 const DIRECT_FOR: Duration = Duration::from_secs(5);
 /// Up to so many replicas, the leader and a follower that vouches for a read are a majority.

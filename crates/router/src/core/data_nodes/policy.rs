@@ -43,7 +43,7 @@
 use std::time::Duration;
 
 use api::{Error, Reason};
-use model::{Consistency, NodeId, Operation, Refusal, Response};
+use model::{Backoff, Consistency, NodeId, Operation, Refusal, Response};
 use rpc::{Answer, NotSent, Outcome};
 
 /// A consistent read waits this many times longer for silent replicas than for unreachable ones.
@@ -100,8 +100,8 @@ pub(crate) struct Limits {
     pub(crate) attempt_timeout: Duration,
     /// A write that is expected to be slow gets this long instead, or half of the time left.
     pub(crate) write_wait: Duration,
-    /// Pause before a new round: initial and maximum.
-    pub(crate) backoff: (Duration, Duration),
+    /// The pauses between rounds.
+    pub(crate) backoff: Backoff,
     /// How long to retry while no replica can be reached.
     pub(crate) unreachable_patience: Duration,
     /// A healthy replica may work on the request for seconds.
@@ -731,8 +731,7 @@ impl Policy {
     }
 
     fn backoff(&self) -> Duration {
-        let (first, most) = self.limits.backoff;
-        (first * 2u32.saturating_pow(self.rounds.saturating_sub(1).min(10))).min(most)
+        self.limits.backoff.after(self.rounds.saturating_sub(1))
     }
 }
 

@@ -24,7 +24,7 @@ fn limits() -> Limits {
         deadline: millis(5000),
         attempt_timeout: millis(1000),
         write_wait: Duration::ZERO,
-        backoff: (millis(10), millis(200)),
+        backoff: Backoff::new(millis(10), millis(200)),
         unreachable_patience: millis(1000),
         may_take_long: false,
         is_bulk: false,

@@ -10,7 +10,7 @@ use api::{Error, Reason, convert};
 use bytes::Bytes;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use model::limits::MAX_BATCH_BYTES;
-use model::{Content, ItemState, Key, Operation, Read, Response, VersionedValue};
+use model::{Backoff, Content, ItemState, Key, Operation, Read, Response, VersionedValue};
 use tokio::time::{Instant, sleep};
 use txn::{Rounds, Seen, Verdict};
 
@@ -19,7 +19,7 @@ use crate::core::database::gate::TableRef;
 use crate::core::transaction::plan::{Group, Plan};
 
 /// Pause between two rounds of a `TransactGet` that met a prepared write: initial and maximum.
-const READ_PAUSE: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(200));
+const READ_PAUSE: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(200));
 
 /// Limit on shards that are read concurrently. A round over more shards takes correspondingly
 /// longer.

@@ -12,13 +12,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::TransactionId;
+use model::{Backoff, TransactionId};
 use tokio::time::Instant;
 
-/// Pause after the first failure.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-/// Maximum pause. It is short, because clients wait for the locked items.
-const LONGEST_PAUSE: Duration = Duration::from_secs(8);
+/// The pauses after failures. Even the longest is short, because clients wait for the locked items.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(8));
 /// Entries without a new attempt for this long are removed: another router has finished the
 /// transaction, or this router is no longer the controller.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(120);
@@ -60,10 +58,9 @@ impl Stuck {
         self.failed
             .retain(|_, failed| failed.not_before + FORGOTTEN_AFTER > now);
         let times = self.failed.get(&id).map_or(0, |failed| failed.times);
-        let pause = FIRST_PAUSE * 2u32.saturating_pow(times.min(10));
         let failed = Failed {
             times: times + 1,
-            not_before: now + pause.min(LONGEST_PAUSE),
+            not_before: now + BACKOFF.after(times),
         };
         self.failed.insert(id, failed);
     }
@@ -103,7 +100,7 @@ mod tests {
         for number in 0..100 {
             stuck.failed(TransactionId(number), now);
         }
-        stuck.failed(TransactionId(1000), now + FIRST_PAUSE + FORGOTTEN_AFTER);
+        stuck.failed(TransactionId(1000), now + BACKOFF.first() + FORGOTTEN_AFTER);
         assert_eq!(stuck.failed.len(), 1);
     }
 }

@@ -14,18 +14,18 @@ use std::sync::Arc;
 
 use api::{Error, Reason, convert};
 use model::limits::{MAX_BATCH_BYTES, MAX_CLOCK_AHEAD_MILLIS};
-use model::{Action, CancellationReason, Participant, Rejected, Token, TokenUse, Write};
-use tokio::time::{Duration, Instant};
+use model::{Action, Backoff, CancellationReason, Participant, Rejected, Token, TokenUse, Write};
+use tokio::time::{Duration, Instant, sleep};
 
 use super::Transactions;
-use crate::core::background::backoff::Backoff;
+use crate::core::background::backoff::jittered;
 use crate::core::database::gate::TableRef;
 use crate::core::transaction::coordinate::{TransactionResult, Work};
 use crate::core::transaction::one_shard::OneShard;
 use crate::core::transaction::tokens;
 
 /// Pause before a transaction is repeated whose token is in use: initial and maximum.
-const TOKEN_PAUSE: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
+const TOKEN_PAUSE: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
 
 /// How often a transaction with a timestamp that was too old is retried.
 const MAX_RETRIES: u32 = 4;
@@ -68,7 +68,7 @@ pub(crate) async fn write(
     let counters = &transactions.counters;
     let mut retries = 0;
     let mut started = false;
-    let mut token_pause = Backoff::between(TOKEN_PAUSE);
+    let mut token_pause = TOKEN_PAUSE;
     let least = transactions.timing.transactions.least;
     // The answer if a retry begins too late, for example because this process was paused.
     let mut last_failure: Option<WriteFailure> = None;
@@ -155,7 +155,7 @@ pub(crate) async fn write(
                     return Err(failure);
                 }
                 last_failure = Some(failure);
-                token_pause.random_pause().await;
+                sleep(jittered(token_pause.take())).await;
             }
             TransactionResult::Unknown { committed } => return Err(unknown(committed).into()),
         }

@@ -10,13 +10,13 @@ use ::dynamodb::{Error, Exception, Region, table};
 use api::Reason;
 use model::job::{Job, JobId};
 use model::{Level, TableId, TableName};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 use transfer::s3;
 
 use super::Service;
 use super::error::Failure;
 use crate::core::admin::Admin;
-use crate::core::background::backoff::Backoff;
+use crate::core::background::backoff::DEFAULT_BACKOFF;
 use crate::core::database::call::Call;
 use crate::work::jobs::bucket::cant_encrypt;
 use crate::work::jobs::record::{self, Added, MAX_RUNNING};
@@ -152,12 +152,12 @@ fn check_encryption(admin: &Admin, new: &mut NewJob) {
 
 /// Waits until a router has created the table of an import, because clients describe it next.
 async fn table_of(admin: &Admin, id: JobId) -> Option<TableId> {
-    let mut backoff = Backoff::new();
+    let mut backoff = DEFAULT_BACKOFF;
     loop {
         let job = record::find(admin, id).await.ok()??;
         if job.table_id.is_some() || !job.is_running() {
             return job.table_id;
         }
-        backoff.pause().await;
+        sleep(backoff.take()).await;
     }
 }

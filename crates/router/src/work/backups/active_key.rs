@@ -15,7 +15,7 @@ use tracing::{debug, info};
 
 use super::{Error, own_cluster, repository};
 use crate::core::admin::Admin;
-use crate::core::background::backoff::Backoff;
+use crate::core::background::backoff::DEFAULT_BACKOFF;
 use crate::core::background::encryption::{self, Knowledge};
 use crate::core::background::key_record::{Cause, KeyRecord};
 use crate::core::background::share;
@@ -31,10 +31,10 @@ struct Stored {
 
 /// Reads the record, until that succeeds. A router does this before it serves.
 pub(crate) async fn learn(admin: &Admin, zookeeper: &dyn Coordination) {
-    let mut backoff = Backoff::new();
+    let mut backoff = DEFAULT_BACKOFF;
     while let Err(error) = load(admin, zookeeper).await {
         debug!(%error, "can't read the active backup key now");
-        backoff.pause().await;
+        sleep(backoff.take()).await;
     }
 }
 

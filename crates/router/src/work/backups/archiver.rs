@@ -16,7 +16,7 @@ use super::copy::{Copied, copy};
 use super::round::{Complete, Writer};
 use super::{Error, continuous, fork, own_folder, record};
 use crate::core::admin::Admin;
-use crate::core::background::backoff::Backoff;
+use crate::core::background::backoff::DEFAULT_BACKOFF;
 use crate::core::background::reporter::{Reporter, Topic};
 use crate::core::background::shards::{self, soon};
 use crate::core::background::share;
@@ -363,13 +363,13 @@ impl<'a> Archiver<'a> {
 
     /// Runs rounds until one is complete, and has resolved this time.
     async fn resolve(&mut self, time: Timestamp) -> Result<Complete, Error> {
-        let mut backoff = Backoff::new();
+        let mut backoff = DEFAULT_BACKOFF;
         loop {
             let (complete, _) = self.round(time).await?;
             if let Some(complete) = complete.filter(|it| it.resolved >= time) {
                 return Ok(complete);
             }
-            backoff.pause().await;
+            sleep(backoff.take()).await;
         }
     }
 

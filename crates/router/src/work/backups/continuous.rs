@@ -10,7 +10,7 @@ use ::dynamodb::table::global;
 use api::Reason;
 use backup::{Definition, End, Ending, Gap, Info};
 use model::{Archive, Level, Table, TableId, TableName, TableSettings, Timestamp};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use watchdog::tasks::spawn_owned;
 
 use super::record::{Kind, Named};
@@ -18,7 +18,7 @@ use super::round::Writer;
 use super::{Error, active_key, own_folder, period_start, record};
 use crate::core::access::clearance::Judged;
 use crate::core::admin::Admin;
-use crate::core::background::backoff::Backoff;
+use crate::core::background::backoff::DEFAULT_BACKOFF;
 use crate::core::background::shards::soon;
 use crate::core::directory::TableEntry;
 use crate::core::tables::{A_MOMENT, describe};
@@ -80,13 +80,13 @@ pub(crate) async fn turn_on(
     };
     let folder = own_folder(admin, table, id)?;
     let window = async {
-        let mut backoff = Backoff::new();
+        let mut backoff = DEFAULT_BACKOFF;
         loop {
             let timeline = super::timeline(admin, &folder, None).await.ok();
             if let Some(window) = timeline.and_then(|it| it.window(period_start(admin, days))) {
                 return window;
             }
-            backoff.pause().await;
+            sleep(backoff.take()).await;
         }
     };
     let window = timeout_at(deadline.min(Instant::now() + A_MOMENT), window)
@@ -196,7 +196,7 @@ pub(super) async fn note_end_of(admin: &Admin, table: TableId, archive: u64, cau
         };
         let router = admin.clone();
         let write = async move {
-            let mut backoff = Backoff::new();
+            let mut backoff = DEFAULT_BACKOFF;
             // Each attempt takes the key that is active then.
             while let Ok(repository) = super::repository(&router)
                 && repository
@@ -205,7 +205,7 @@ pub(super) async fn note_end_of(admin: &Admin, table: TableId, archive: u64, cau
                     .await
                     .is_err()
             {
-                backoff.pause().await;
+                sleep(backoff.take()).await;
             }
         };
         let written = spawn_owned(timeout(admin.options.timing.backups.day, write));
@@ -298,7 +298,8 @@ pub(super) async fn flush(
     let mut writer = Writer::new(admin, folder.clone());
     let mut waits_for = "the backup store or the shards do not answer in time".to_owned();
     let flushed = async {
-        let (mut goal, mut backoff) = (None, Backoff::new());
+        let mut goal = None;
+        let mut backoff = DEFAULT_BACKOFF;
         let mut resolved = loop {
             let round = writer.round(goal.unwrap_or_default()).await;
             let repository = super::repository(admin)?;
@@ -317,7 +318,7 @@ pub(super) async fn flush(
                     break complete.resolved;
                 }
             }
-            backoff.pause().await;
+            sleep(backoff.take()).await;
         };
         "the backup store does not answer in time".clone_into(&mut waits_for);
         loop {
@@ -327,7 +328,7 @@ pub(super) async fn flush(
                 return Ok(resolved.ended_millis());
             }
             "its first copy is not complete yet".clone_into(&mut waits_for);
-            backoff.pause().await;
+            sleep(backoff.take()).await;
         }
     };
     let flushed = timeout_at(deadline, flushed).await;

@@ -5,13 +5,13 @@ use async_trait::async_trait;
 use backup::{Folder, Target};
 use futures::TryFutureExt as _;
 use model::{Archive, ArchiveId, IndexWrite, Table, TableId, Timestamp};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::record::Kind;
 use super::{Error, continuous, record, repository};
 use crate::core::admin::Admin;
-use crate::core::background::backoff::Backoff;
+use crate::core::background::backoff::DEFAULT_BACKOFF;
 use crate::core::background::loader::Loader;
 use crate::core::background::reporter::Topic;
 use crate::core::background::shards::soon;
@@ -126,14 +126,14 @@ async fn add_history(admin: &Admin, table: &mut Table, days: u32) {
     let id = table.features.version;
     let size = describe::size(admin, table).await;
     let deadline = soon();
-    let mut backoff = Backoff::new();
+    let mut backoff = DEFAULT_BACKOFF;
     while let Err(error) = continuous::create_folder(admin, table, size, id, None).await {
         if Instant::now() >= deadline {
             warn!(table = %table.name, %error, "a restored table gets no point-in-time recovery");
             Omission::Recovery.note(&mut table.settings);
             return;
         }
-        backoff.pause().await;
+        sleep(backoff.take()).await;
     }
     table.features.backups.archives.push(Archive {
         id,

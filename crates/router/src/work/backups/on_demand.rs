@@ -15,7 +15,7 @@ use backup::{Definition, Info, Scheduled, stamps};
 use environment::join_all;
 use futures::future::try_join_all;
 use model::{Archive, ArchiveId, Level, LoadFrom, Table, TableId, TableName, Timestamp};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::warn;
 use watchdog::tasks::spawn_owned;
 
@@ -26,7 +26,7 @@ use super::{
 };
 use crate::core::access::clearance::Judged;
 use crate::core::admin::Admin;
-use crate::core::background::backoff::Backoff;
+use crate::core::background::backoff::DEFAULT_BACKOFF;
 use crate::core::background::shards::soon;
 use crate::core::directory::nodes_of;
 use crate::core::tables::{A_MOMENT, describe, settings};
@@ -281,7 +281,8 @@ async fn close(
     time: Timestamp,
     deadline: Instant,
 ) -> Result<Timestamp, Error> {
-    let (mut backoff, mut waits_for) = (Backoff::new(), "its shards do not answer".to_owned());
+    let mut backoff = DEFAULT_BACKOFF;
+    let mut waits_for = "its shards do not answer".to_owned();
     let closed = async {
         loop {
             let answers = close::close(admin, table.id, archive, time).await?;
@@ -289,7 +290,7 @@ async fn close(
                 Some(objection) => waits_for = objection,
                 None => return Ok(answers.highest()),
             }
-            backoff.pause().await;
+            sleep(backoff.take()).await;
         }
     };
     let closed = timeout_at(deadline, closed).await;

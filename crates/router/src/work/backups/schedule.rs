@@ -13,14 +13,13 @@ use ::dynamodb::time::utc;
 use backup::Scheduled;
 use environment::join_all;
 use futures::future::join;
-use model::{CollectTree as _, Level, Table, TableId};
+use model::{Backoff, CollectTree as _, Level, Table, TableId};
 use tokio::time::{Instant, sleep};
 
 use self::standing::{Last, Standing};
 use super::record::Kind;
 use super::{Error, active_key, continuous, fork, on_demand, own_cluster, repository, retention};
 use crate::core::admin::Admin;
-use crate::core::background::backoff::Backoff;
 use crate::core::background::protection::{BackupPolicy, is_covered};
 use crate::core::background::shards::soon;
 use crate::core::background::share;
@@ -57,10 +56,10 @@ async fn turn_on_recovery(admin: &Admin) {
     let Some(days) = policy.recovery_days else {
         return;
     };
-    let pauses = || Backoff::between((timing.check_every, 4 * timing.check_every));
-    let (mut waits, mut backoff) = (admin.reports.waits(), pauses());
+    let mut waits = admin.reports.waits();
+    let mut backoff = Backoff::new(timing.check_every, 4 * timing.check_every);
     loop {
-        backoff.pause().await;
+        sleep(backoff.take()).await;
         let (mut tables, mut failures) = (covered(admin), Vec::new());
         tables.retain(|it| policy.missing_recovery(&it.value).is_some());
         for some in tables.chunks(AT_ONCE) {
@@ -75,7 +74,7 @@ async fn turn_on_recovery(admin: &Admin) {
             }
         }
         if failures.is_empty() {
-            backoff = pauses();
+            backoff.reset();
         }
         waits.set(failures);
     }

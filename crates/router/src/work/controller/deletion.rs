@@ -20,7 +20,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{CollectTree as _, NodeId, Shard, ShardId, TableId};
+use model::{Backoff, CollectTree as _, NodeId, Shard, ShardId, TableId};
 
 use super::machine::{Effect, Known, Patience};
 use crate::core::directory::{TableEntry, nodes_of};
@@ -32,9 +32,9 @@ const MAX_SEALS: Room = Room {
     again: 32,
 };
 /// Pause between two rounds of seal attempts: initial and maximum. It doubles.
-const SEAL_AGAIN: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+const SEAL_AGAIN: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
 /// Pause before a failed destroy or a failed removal is retried: initial and maximum. It doubles.
-const AGAIN: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
+const AGAIN: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
 
 /// How many more seals may start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,7 +70,7 @@ pub(super) struct Deletion {
     gone: BTreeSet<NodeId>,
     removal: Removal,
     /// Pause before the next attempt if the removal fails.
-    remove_again: Duration,
+    removal_backoff: Backoff,
 }
 
 /// The state of the seal attempts.
@@ -82,9 +82,10 @@ struct Seals {
     sealing: BTreeSet<u32>,
     /// Whether the first round is over.
     again: bool,
-    /// When the next round starts, and the pause after it.
+    /// When the next round starts.
     next_at: Duration,
-    pause: Duration,
+    /// The pause after a round. It doubles when a further round starts.
+    backoff: Backoff,
 }
 
 /// The state of a node that has not confirmed.
@@ -92,7 +93,8 @@ struct Seals {
 struct Ask {
     /// When to ask next. `None`: a request is in progress.
     at: Option<Duration>,
-    pause: Duration,
+    /// The pauses after failed requests.
+    backoff: Backoff,
     /// Whether the node was alive at the last event.
     live: bool,
 }
@@ -127,7 +129,7 @@ impl Deletion {
                 sealing: BTreeSet::new(),
                 again: false,
                 next_at: now,
-                pause: SEAL_AGAIN.0,
+                backoff: SEAL_AGAIN,
             },
             unfinished: unsealed.clone(),
             unsealed,
@@ -140,7 +142,7 @@ impl Deletion {
             nodes,
             gone: BTreeSet::new(),
             removal: Removal::Due(now),
-            remove_again: AGAIN.0,
+            removal_backoff: AGAIN,
         }
     }
 
@@ -169,16 +171,14 @@ impl Deletion {
             return self.destroyed(node);
         }
         if let Some(ask) = self.unconfirmed.get_mut(&node).filter(|a| a.at.is_none()) {
-            ask.at = Some(now + ask.pause);
-            ask.pause = (ask.pause * 2).min(AGAIN.1);
+            ask.at = Some(now + ask.backoff.take());
         }
     }
 
     /// The removal of the table's record has failed.
     pub(super) fn write_failed(&mut self, now: Duration) {
         if self.removal == Removal::Sent {
-            self.removal = Removal::Due(now + self.remove_again);
-            self.remove_again = (self.remove_again * 2).min(AGAIN.1);
+            self.removal = Removal::Due(now + self.removal_backoff.take());
         }
     }
 
@@ -225,7 +225,7 @@ impl Deletion {
         }
         if self.destroying_since.is_none() {
             self.destroying_since = Some(now);
-            self.seals.next_at = now + self.seals.pause;
+            self.seals.next_at = now + self.seals.backoff.peek();
         }
         self.destroy(now, patience, effects);
         if let Removal::Due(at) = self.removal
@@ -250,7 +250,7 @@ impl Deletion {
         }
         if returned && self.seals.again {
             self.seals.next_at = self.seals.next_at.min(now);
-            self.seals.pause = SEAL_AGAIN.0;
+            self.seals.backoff.reset();
         }
         let gone =
             |node: &NodeId| !self.unconfirmed.contains_key(node) || known.is_forgotten(*node);
@@ -279,7 +279,7 @@ impl Deletion {
     fn seal(&mut self, now: Duration, room: &mut Room, effects: &mut Vec<Effect>) {
         if self.seals.rest() && self.seals.again && now >= self.seals.next_at {
             self.seals.waiting = self.unfinished.iter().rev().copied().collect();
-            self.seals.pause = (self.seals.pause * 2).min(SEAL_AGAIN.1);
+            self.seals.backoff.double();
             effects.extend(self.waits());
         }
         let seals = &mut self.seals;
@@ -300,7 +300,7 @@ impl Deletion {
             seals.again = true;
         } else {
             // The pause begins when the last attempt has ended. Its event leads here again.
-            seals.next_at = now + seals.pause;
+            seals.next_at = now + seals.backoff.peek();
         }
     }
 
@@ -379,7 +379,7 @@ impl Ask {
     fn new(now: Duration) -> Self {
         Self {
             at: Some(now),
-            pause: AGAIN.0,
+            backoff: AGAIN,
             live: false,
         }
     }

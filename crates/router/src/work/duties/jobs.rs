@@ -16,7 +16,7 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing::debug;
 
 use crate::core::admin::Admin;
-use crate::core::background::backoff::Backoff;
+use crate::core::background::backoff::DEFAULT_BACKOFF;
 use crate::core::background::roster::Demand;
 use crate::core::background::shards::soon;
 use crate::core::background::share;
@@ -57,10 +57,10 @@ pub(super) async fn run(admin: &Admin, store: &dyn Coordination, watch: &mut Wat
     expiry.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         if let Some(change) = change.take() {
-            let mut backoff = Backoff::new();
+            let mut backoff = DEFAULT_BACKOFF;
             while let Err(error) = read(store, &change, &mut known).await {
                 debug!(%error, "can't read the exports and imports now");
-                backoff.pause().await;
+                sleep(backoff.take()).await;
             }
             let running = known.iter().filter_map(|(id, state)| match state {
                 State::Running(title, demand) => Some((*id, (title.clone(), demand.clone()))),

@@ -23,7 +23,7 @@ use self::filter::{Filtered, KeyFilter};
 pub(crate) use self::join::{page, tables};
 use super::{Stop, advance, create_hidden, record, until};
 use crate::core::admin::Admin;
-use crate::core::background::backoff::Backoff;
+use crate::core::background::backoff::DEFAULT_BACKOFF;
 use crate::core::background::cursor::Cursor;
 use crate::core::background::loader::Loader;
 use crate::core::background::reporter::Reporter;
@@ -123,7 +123,7 @@ impl Load<'_> {
     /// Returns when the table has all its rows, and can be read.
     async fn complete(&self, table: TableId, role: Role) -> Result<(), Stop> {
         let admin = self.admin;
-        let mut backoff = Backoff::new();
+        let mut backoff = DEFAULT_BACKOFF;
         let mut blocked_since = None;
         loop {
             let entry = until(admin, table, |it| it.configured == it.features.version).await?;
@@ -136,7 +136,7 @@ impl Load<'_> {
             };
             self.check_hope(&error, &mut blocked_since).await?;
             self.reporter.trouble(Some(error.to_string()));
-            backoff.pause().await;
+            sleep(backoff.take()).await;
         }
         self.reporter.trouble(None);
         until(admin, table, |it| it.state == TableState::Available).await?;

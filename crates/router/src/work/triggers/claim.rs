@@ -12,17 +12,18 @@ use coordination::records::encode_body;
 use coordination::registry::{Error, Versioned};
 use coordination::tree::Node;
 use coordination::{ANY_VERSION, MultiOp, path};
+use model::Backoff;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
 use super::positions::Positions;
 use super::record::{self, State};
 use crate::core::admin::Admin;
-use crate::core::background::backoff::Backoff;
+use crate::core::background::backoff::DEFAULT_BACKOFF;
 use crate::core::session::Session;
 
 /// The first and the longest pause while another router ends its calls.
-const RELEASE_POLL: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(500));
+const RELEASE_POLL: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(500));
 /// For how long calls may begin after ZooKeeper has confirmed the session.
 const LEASE: Duration = Duration::from_secs(2);
 
@@ -34,7 +35,8 @@ pub(super) struct Lease(tokio::sync::Mutex<Option<Instant>>);
 impl Lease {
     /// Returns when a call may begin. Only calls renew the lease, so an idle trigger costs nothing.
     pub(super) async fn hold(&self, session: &Session) {
-        let (mut end, mut backoff) = (self.0.lock().await, Backoff::new());
+        let mut end = self.0.lock().await;
+        let mut backoff = DEFAULT_BACKOFF;
         loop {
             let is_connected = session.store.session().borrow().connected().is_some();
             let now = Instant::now();
@@ -44,7 +46,7 @@ impl Lease {
             if is_connected && session.store.sync(path::ROOT).await.is_ok() {
                 *end = Some(now + LEASE);
             } else {
-                backoff.pause().await;
+                sleep(backoff.take()).await;
             }
         }
     }
@@ -68,7 +70,8 @@ impl<'a> Claim<'a> {
         session: &'a Session,
         uuid: &'a str,
     ) -> Result<Option<Self>, Error> {
-        let (store, mut backoff) = (&*session.store, Backoff::between(RELEASE_POLL));
+        let store = &*session.store;
+        let mut backoff = RELEASE_POLL;
         loop {
             let found = record::read::<State>(store, Node::TriggerState(uuid.to_owned())).await?;
             let Some(Versioned {
@@ -85,7 +88,7 @@ impl<'a> Claim<'a> {
                     .await?
                     .is_some()
             {
-                backoff.pause().await;
+                sleep(backoff.take()).await;
                 continue;
             }
             let positions = record::read(store, Node::TriggerPositions(uuid.to_owned())).await?;
@@ -133,7 +136,8 @@ impl<'a> Claim<'a> {
         } else if state == self.state {
             return true;
         }
-        let (store, mut backoff) = (&*self.session.store, Backoff::new());
+        let store = &*self.session.store;
+        let mut backoff = DEFAULT_BACKOFF;
         let next = self.version.wrapping_add(1);
         while let Err(error) = store.multi(writes.clone()).await {
             debug!(%error, trigger = %self.uuid, "can't save a trigger's positions now");
@@ -146,7 +150,7 @@ impl<'a> Claim<'a> {
                     _ => return false,
                 }
             }
-            backoff.pause().await;
+            sleep(backoff.take()).await;
         }
         (self.version, self.state, self.positions) = (next, state, positions);
         true

@@ -7,6 +7,7 @@ use ::triggers::{Action, Delivery, LastResult, Outcome};
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use model::Backoff;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -14,7 +15,7 @@ use super::budget::Held;
 use super::reader::{self, PAGE_RECORDS, Page};
 use super::run::{Run, ShardHealth};
 use super::sender;
-use crate::core::background::backoff::Backoff;
+use crate::core::background::backoff::DEFAULT_BACKOFF;
 
 /// Reads fail during each election. They count as an error after this time.
 const READ_GRACE: Duration = Duration::from_secs(5);
@@ -171,7 +172,7 @@ impl<'a> Shard<'a> {
             Some(Event::Read(Err(problem))) => {
                 let (_, backoff) = self
                     .read_failures
-                    .get_or_insert_with(|| (Instant::now(), Backoff::new()));
+                    .get_or_insert_with(|| (Instant::now(), DEFAULT_BACKOFF));
                 self.next_read = Some(Instant::now() + backoff.take());
                 if self.is_unreadable() {
                     self.run.note_error(&problem);

@@ -11,6 +11,7 @@ use coordination::{Change, Coordination, registry};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use model::CollectTree as _;
 use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 use watchdog::tasks::surviving;
@@ -18,7 +19,7 @@ use watchdog::tasks::surviving;
 use super::record::{Known, State, Trigger, read_usable};
 use super::{Triggers, runner};
 use crate::core::admin::Admin;
-use crate::core::background::backoff::Backoff;
+use crate::core::background::backoff::DEFAULT_BACKOFF;
 use crate::core::background::shards::AT_ONCE;
 use crate::core::background::{share, trigger_health};
 use crate::core::database::Database;
@@ -41,13 +42,13 @@ pub(crate) async fn run(database: &Arc<Database>, shared: &Arc<Triggers>, sessio
     loop {
         let mut may_move = true;
         if let Some(change) = change.take() {
-            let mut backoff = Backoff::new();
+            let mut backoff = DEFAULT_BACKOFF;
             may_move = loop {
                 match refresh(admin, shared, store, &change).await {
                     Ok(has_new_settings) => break has_new_settings,
                     Err(error) => debug!(%error, "can't read the triggers now"),
                 }
-                backoff.pause().await;
+                sleep(backoff.take()).await;
             };
         }
         may_move |= permits.has_changed().unwrap_or(false);

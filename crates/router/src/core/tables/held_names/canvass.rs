@@ -11,10 +11,10 @@ use coordination::{Coordination, registry};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use model::{CollectTree as _, NodeId, Table, TableId, TableState};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::core::admin::Admin;
-use crate::core::background::backoff::Backoff;
+use crate::core::background::backoff::DEFAULT_BACKOFF;
 use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::directory::Snapshot;
 use crate::core::directory::lost::Lost;
@@ -55,7 +55,7 @@ fn unheard(admin: &Admin) -> Vec<NodeId> {
 }
 
 async fn ask_until_heard(admin: &Admin, store: &dyn Coordination, node: NodeId) -> NodeId {
-    let mut backoff = Backoff::new();
+    let mut backoff = DEFAULT_BACKOFF;
     while unheard(admin).contains(&node) {
         let known = std::sync::Arc::clone(&admin.directory.snapshot());
         let question = Question::replicas(None).with_names();
@@ -65,7 +65,7 @@ async fn ask_until_heard(admin: &Admin, store: &dyn Coordination, node: NodeId) 
         if let Ok(answer) = answer.await {
             note_answer(admin, store, &answer).await;
         }
-        backoff.pause().await;
+        sleep(backoff.take()).await;
     }
     node
 }

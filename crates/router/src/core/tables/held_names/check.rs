@@ -13,18 +13,18 @@ use coordination::Coordination;
 use coordination::records::HeldRecord;
 use coordination::registry::{self, Error, Versioned};
 use coordination::tree::Node;
-use model::{NodeId, TableId};
+use model::{Backoff, NodeId, TableId};
+use tokio::time::sleep;
 use tracing::debug;
 
 use crate::core::admin::Admin;
-use crate::core::background::backoff::Backoff;
 use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::data_nodes::describe::Answers;
 use crate::core::directory::census::are_enough;
 use crate::core::directory::read;
 
 /// The first and the longest pause between two checks, while a name is held.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(10));
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
 
 type Records = BTreeMap<TableId, Versioned<HeldRecord>>;
 
@@ -32,25 +32,26 @@ pub(super) async fn run(admin: &Admin, store: &dyn Coordination) -> Infallible {
     loop {
         let Err(error) = follow(admin, store).await;
         debug!(%error, "can't check the held names now");
-        tokio::time::sleep(2 * PAUSES.0).await;
+        sleep(2 * PAUSES.first()).await;
     }
 }
 
 async fn follow(admin: &Admin, store: &dyn Coordination) -> Result<Infallible, Error> {
     let mut records = store.watch(&Node::HeldNames.path()).await?;
-    let mut backoff = Backoff::between(PAUSES);
+    let mut backoff = PAUSES;
     loop {
         check(admin, store).await?;
         let holds_names = !suspects(admin).is_empty();
         tokio::select! {
             biased;
-            () = admin.directory.suspects_changed.notified() => backoff = Backoff::between(PAUSES),
+            () = admin.directory.suspects_changed.notified() => backoff.reset(),
             change = records.changed() => {
                 change?;
                 // Routers that reach different nodes may disagree, and undo each other's writes.
-                tokio::time::sleep(PAUSES.0).await;
+                sleep(PAUSES.first()).await;
             }
-            () = backoff.pause(), if holds_names => {}
+            // The block takes a pause only if this arm is polled.
+            () = async { sleep(backoff.take()).await }, if holds_names => {}
         }
     }
 }

@@ -9,26 +9,28 @@ use std::time::Duration;
 use api::internal::split_request::Step;
 use api::internal::{ChooseCut, Cut, Retire, SplitRequest};
 use environment::join_all;
-use model::{CollectTree as _, Level, NodeId, Shard, ShardId};
+use model::{Backoff, CollectTree as _, Level, NodeId, Shard, ShardId};
 use tokio::time::{Instant, sleep};
 
 use super::planner::{Work, ready};
 use crate::core::admin::Admin;
-use crate::core::background::backoff::Backoff;
+use crate::core::background::backoff::jittered;
 use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::placement::Cluster;
 
-/// How long an obstacle may last once all replicas copy: at least, and at most. An election should
-/// not waste the copies. Nodes end a copy for which nobody has asked for ten minutes.
-const OBSTACLE_TIMEOUT: (Duration, Duration) = (Duration::from_secs(10), Duration::from_mins(5));
+/// How long an obstacle may last once all replicas copy, at least. An election should not waste
+/// the copies.
+const SHORTEST_OBSTACLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The same at most. Nodes end a copy after ten minutes without a request for it.
+const LONGEST_OBSTACLE_TIMEOUT: Duration = Duration::from_mins(5);
 /// The first and the longest pause after an obstacle.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
 /// How long a node may take to answer, apart from its wait for transactions.
 const STEP_TIMEOUT: Duration = Duration::from_secs(4);
 /// How often the nodes are asked for their copies between two checks of the shard's health.
 const COPY_POLLS: u32 = 10;
 /// Each attempt to retire holds up transactions, so the pauses grow, and the attempts end.
-const RETIRE_PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(30));
+const RETIRE_PAUSES: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(30));
 const RETIRE_ATTEMPTS: u32 = 12;
 
 enum Progress {
@@ -47,7 +49,8 @@ pub(super) struct Driver<'a> {
     cut: Option<Cut>,
     /// All replicas have accepted the split, so it may happen even if this driver fails.
     pub(super) has_begun: bool,
-    retire_wait: Duration,
+    /// How long each attempt to retire may wait for transactions.
+    retire_waits: Backoff,
 }
 
 /// Decides when an obstacle ends a split whose replicas copy. It may last as long as the copies have
@@ -67,7 +70,7 @@ impl Effort {
 
     fn obstacle_timeout(&self) -> Duration {
         self.copied_for
-            .clamp(OBSTACLE_TIMEOUT.0, OBSTACLE_TIMEOUT.1)
+            .clamp(SHORTEST_OBSTACLE_TIMEOUT, LONGEST_OBSTACLE_TIMEOUT)
     }
 }
 
@@ -89,20 +92,22 @@ pub(crate) async fn perform(admin: &Admin, id: ShardId, work: Work) -> Result<()
 
 impl<'a> Driver<'a> {
     pub(super) fn new(admin: &'a Admin, id: ShardId, at: Option<u64>) -> Self {
+        let (first_wait, longest_wait) = admin.options.timing.split_wait;
         Self {
             admin,
             id,
             at,
             cut: None,
             has_begun: false,
-            retire_wait: admin.options.timing.split_wait.0,
+            retire_waits: Backoff::new(first_wait, longest_wait),
         }
     }
 
     /// Returns once the shard has no row. Before the split has begun, an obstacle may last for
     /// `start_timeout`. A failure removes the copies.
     pub(super) async fn run(&mut self, start_timeout: Duration) -> Result<(), String> {
-        let (mut retire_pauses, mut attempts) = (Backoff::between(RETIRE_PAUSES), 0);
+        let mut retire_pauses = RETIRE_PAUSES;
+        let mut attempts = 0;
         let (mut blocked, mut effort) = (None, Effort::default());
         let reason = loop {
             let begun = Instant::now();
@@ -116,11 +121,10 @@ impl<'a> Driver<'a> {
                     if attempts == RETIRE_ATTEMPTS {
                         break "it always has an undecided transaction".to_owned();
                     }
-                    retire_pauses.random_pause().await;
+                    sleep(jittered(retire_pauses.take())).await;
                 }
                 Err(reason) => {
-                    let (since, pauses) =
-                        blocked.get_or_insert_with(|| (Instant::now(), Backoff::between(PAUSES)));
+                    let (since, pauses) = blocked.get_or_insert_with(|| (Instant::now(), PAUSES));
                     let limit = if self.has_begun {
                         effort.obstacle_timeout()
                     } else {
@@ -129,7 +133,7 @@ impl<'a> Driver<'a> {
                     if since.elapsed() >= limit {
                         break reason;
                     }
-                    pauses.pause().await;
+                    sleep(pauses.take()).await;
                 }
             }
         };
@@ -170,8 +174,7 @@ impl<'a> Driver<'a> {
         // An older router may have started during the copy.
         let level = admin.check_level(Level::SPLITS, Instant::now() + STEP_TIMEOUT);
         level.await.map_err(|error| error.message)?;
-        let wait = self.retire_wait;
-        self.retire_wait = (wait * 2).min(admin.options.timing.split_wait.1);
+        let wait = self.retire_waits.take();
         let retire = Retire {
             cut: Some(cut),
             version,
@@ -204,7 +207,7 @@ impl<'a> Driver<'a> {
                     return Ok(Some(cut));
                 }
             }
-            sleep(PAUSES.0).await;
+            sleep(PAUSES.first()).await;
         }
         Ok(None)
     }

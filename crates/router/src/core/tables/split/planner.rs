@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api::internal::Cut;
-use model::{CollectTree as _, NodeId, Shard, ShardId, Table, TableState, split};
+use model::{Backoff, CollectTree as _, NodeId, Shard, ShardId, Table, TableState, split};
 
 use crate::core::placement::Cluster;
 
@@ -25,7 +25,7 @@ pub(super) const MAX_SPLITS: usize = 32;
 /// After this time the controller takes over another driver's copies, and reports an obstacle.
 const GRACE: Duration = Duration::from_secs(5);
 /// The first and the longest rest after a failure.
-const REST: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+const REST: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
 
 /// A shard's leader and the version of its members, or else why it can't split now.
 pub(super) fn ready(
@@ -113,7 +113,8 @@ struct History {
     blocked_since: Option<Duration>,
     /// Why the last attempt failed.
     failure: Option<String>,
-    rest: Duration,
+    /// The number of attempts that have ended. Each doubles the next rest.
+    attempts: u32,
     rests_until: Duration,
 }
 
@@ -137,8 +138,9 @@ impl Planner {
     pub(crate) fn ended(&mut self, now: Duration, id: ShardId, failure: Option<String>) {
         let begun = self.running.remove(&id).map_or(now, |(begun, _)| begun);
         let history = self.histories.entry(id).or_default();
-        history.rest = (history.rest * 2).clamp(REST.0, REST.1);
-        history.rests_until = now + history.rest.max(now.saturating_sub(begun));
+        let rest = REST.after(history.attempts);
+        history.attempts = history.attempts.saturating_add(1);
+        history.rests_until = now + rest.max(now.saturating_sub(begun));
         history.failure = failure;
     }
 

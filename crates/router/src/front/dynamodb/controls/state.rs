@@ -26,7 +26,7 @@ use http::StatusCode;
 use locks::Mutex;
 use rpc::hooks::TestHooks;
 use tokio::sync::MutexGuard;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use self::cluster::Cluster;
 use self::image::{Image, Matches};
@@ -302,7 +302,7 @@ async fn stop_triggers(cluster: &Cluster) -> Result<(), Refusal> {
     let stopped = async {
         let mut pauses = cluster::pauses();
         while !all().all(|it| it.has_stopped()) {
-            pauses.pause().await;
+            sleep(pauses.take()).await;
         }
     };
     timeout(CALLS_TIMEOUT, stopped).await.map_err(|_| {

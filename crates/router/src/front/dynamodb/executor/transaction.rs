@@ -8,11 +8,11 @@ use ::dynamodb::units::{self, WriteEnd};
 use ::dynamodb::{Exception, index};
 use api::Reason;
 use items::EncodedItem;
-use model::{CancellationReason, Consistency, Key, Rejected, Write};
-use tokio::time::Instant;
+use model::{Backoff, CancellationReason, Consistency, Key, Rejected, Write};
+use tokio::time::{Instant, sleep};
 
 use super::{Database, Executor, Failure, OpenTable, part_of};
-use crate::core::background::backoff::Backoff;
+use crate::core::background::backoff::jittered;
 use crate::core::transaction::read::bytes_read;
 use crate::core::transaction::tokens;
 use crate::core::transaction::write::only_conflicts;
@@ -23,7 +23,7 @@ use crate::front::dynamodb::steps::Tables;
 /// callers would see conflicts that DynamoDB would not have had.
 const CONFLICT_PATIENCE: Duration = Duration::from_secs(1);
 /// The first and the longest pause after a conflict.
-const CONFLICT_PAUSE: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(50));
+const CONFLICT_PAUSE: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(50));
 /// How long a transaction waits for its turn at contested items.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -91,7 +91,7 @@ impl<'a> Executor<'a> {
         let writes = writes.map(|&(table, write)| (table.reference(), write.clone()));
         let writes: Vec<_> = writes.collect();
         let mut first_failure: Option<Instant> = None;
-        let mut pause = Backoff::between(CONFLICT_PAUSE);
+        let mut pause = CONFLICT_PAUSE;
         let mut contender = self.contender(tables);
         loop {
             let queued_at = Instant::now();
@@ -115,7 +115,7 @@ impl<'a> Executor<'a> {
             let since = *first_failure.get_or_insert_with(Instant::now);
             let conflicts_until = call.deadline.min(since + CONFLICT_PATIENCE);
             if only_conflicts(&rejected) && Instant::now() + pause.peek() < conflicts_until {
-                pause.random_pause().await;
+                sleep(jittered(pause.take())).await;
                 continue;
             }
             if failure.error.reason != Reason::Overloaded {

@@ -9,14 +9,14 @@ use bytes::Bytes;
 use coordination::registry;
 use futures::future::try_join_all;
 use model::{
-    CollectTree as _, Command, Consistency, Key, Operation, Progress, Read, Response, Scan, Select,
-    Shard, Table, TableState, Upkeep, limits,
+    Backoff, CollectTree as _, Command, Consistency, Key, Operation, Progress, Read, Response,
+    Scan, Select, Shard, Table, TableState, Upkeep, limits,
 };
+use tokio::time::sleep;
 
 use super::Service;
 use super::nodes::Nodes;
 use crate::core::admin::Admin;
-use crate::core::background::backoff::Backoff;
 use crate::core::background::shards::soon;
 use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::session::Session;
@@ -34,7 +34,7 @@ pub(super) struct Cluster {
 
 /// The pauses between two looks at something that takes milliseconds.
 pub(super) fn pauses() -> Backoff {
-    Backoff::between((Duration::from_micros(250), Duration::from_millis(8)))
+    Backoff::new(Duration::from_micros(250), Duration::from_millis(8))
 }
 
 pub(super) fn text(error: impl Display) -> String {
@@ -184,7 +184,7 @@ impl Cluster {
                 is_done &= indexes.min() >= goal;
             }
             if !is_done {
-                pauses.pause().await;
+                sleep(pauses.take()).await;
             }
         }
         Ok(())

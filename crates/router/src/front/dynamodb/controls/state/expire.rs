@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use items::EncodedItem;
 use model::features::expires_at;
 use model::{CollectTree as _, Key, Shard, Table, Upkeep};
+use tokio::time::sleep;
 
 use super::cluster::{Cluster, pauses};
 
@@ -70,6 +71,6 @@ async fn expire(
             cluster.command(table, shard.number, command).await?;
         }
         // A shard skips the items that a transaction holds, and those beyond its budget of work.
-        pauses.pause().await;
+        sleep(pauses.take()).await;
     }
 }

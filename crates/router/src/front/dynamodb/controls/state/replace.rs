@@ -22,7 +22,7 @@ use model::{
     Backups, Features, GlobalIndex, Index, IndexWrite, Key, LoadFrom, Loading, Response, Schema,
     Table, TableId, TableState, Upkeep, limits, split,
 };
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::WORK_TIMEOUT;
 use super::cluster::{Cluster, pauses, text};
@@ -75,7 +75,7 @@ async fn condemn(cluster: &Cluster, table: &Table) -> Result<(), String> {
             .await
             .is_err()
     {
-        pauses.pause().await;
+        sleep(pauses.take()).await;
     }
     edit(cluster, table.id, |it| it.state = TableState::Deleting).await?;
     Ok(())
@@ -309,7 +309,7 @@ async fn finish_shards(
         {
             return Ok(());
         }
-        pauses.pause().await;
+        sleep(pauses.take()).await;
     }
 }
 
@@ -332,7 +332,7 @@ async fn until_led(cluster: &Cluster, table: &Table) -> Result<(), String> {
         {
             return Ok(());
         }
-        pauses.pause().await;
+        sleep(pauses.take()).await;
         let record = edit(cluster, table.id, |_| {}).await?;
         record.ok_or_else(|| deleted(table))?;
     }

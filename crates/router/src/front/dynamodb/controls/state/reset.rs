@@ -11,6 +11,7 @@ use coordination::registry;
 use environment::join_all;
 use model::{CollectTree as _, Table, TableId, TableState};
 use tokio::task::JoinSet;
+use tokio::time::sleep;
 
 use super::cluster::{Cluster, pauses, text};
 use super::image::{Image, Match, Matches, TableImage};
@@ -110,7 +111,7 @@ async fn remove_jobs(cluster: &Cluster, image: &Image) -> Result<(), String> {
         for router in &cluster.routers {
             let (share, mut pauses) = (&router.database.own_admin().shared.share, pauses());
             while share.jobs.lock().contains_key(&id) {
-                pauses.pause().await;
+                sleep(pauses.take()).await;
             }
         }
     }

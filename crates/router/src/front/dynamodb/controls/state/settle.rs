@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use http::StatusCode;
 use model::{Progress, ShardId, Table, TableId};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::cluster::{Cluster, pauses};
 use super::{Refusal, conflict};
@@ -56,7 +56,7 @@ async fn reach(cluster: &Cluster, goal: Goal, awaited: &mut String) -> Result<()
         let (mut targets, mut pauses) = (Targets::default(), pauses());
         while let Err(lack) = check_indexes(cluster, goal, &mut targets).await {
             *awaited = lack;
-            pauses.pause().await;
+            sleep(pauses.take()).await;
         }
     }
     Ok(())
@@ -84,7 +84,7 @@ async fn until_delivered(
             }
             Err(lack) => {
                 *awaited = lack;
-                pauses.pause().await;
+                sleep(pauses.take()).await;
             }
         }
     }
