@@ -1,6 +1,23 @@
 //! The retry policy: decides from the results of a request's attempts whether to retry and which
 //! error to report.
 //!
+//! Most failures are brief, so a retry usually succeeds. But retries have two dangers. They add load
+//! to a cluster that is in trouble, so the client uses exponential backoff with jitter. And they
+//! could apply a write twice. So after a lost answer, the client retries only idempotent requests:
+//! reads, and writes with an id.
+//!
+//! For example, a client with two routers sends a put:
+//!
+//! | attempt | result | the client then |
+//! |---|---|---|
+//! | 1 | `NO_LEADER` | pauses for 10 to 20 ms, and asks the same router |
+//! | 2 | the connection breaks | pauses for 20 to 40 ms, and sends the same id to the other router |
+//! | 3 | `OVERLOADED`, retry after 100 ms | pauses for 100 ms, because its own 40 to 80 ms are shorter |
+//! | 4 | success | returns it. The shard has applied the put once |
+//!
+//! The pauses double up to between 250 and 500 ms. Attempt 2 may have been applied. So if the
+//! deadline had passed after attempt 3, the caller would get `OUTCOME_UNKNOWN`, not `OVERLOADED`.
+//!
 //! This module does no I/O. The table in the [crate's documentation](crate) summarises it.
 
 use std::time::Duration;
@@ -109,14 +126,19 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_
 /// The attempts of one request so far.
 #[derive(Debug)]
 pub(crate) struct History {
+    /// How the request may be retried.
     kind: Kind,
+    /// The number of routers that the client knows.
     routers: usize,
     /// Some attempt may have been applied. Never changes back to `false`.
     maybe_applied: bool,
     /// Some attempt was sent and got no answer.
     unanswered: bool,
+    /// The latest failure, from which the reported error is made.
     last: Option<Failure>,
+    /// The number of consecutive attempts that could not open a connection.
     unconnected_in_a_row: usize,
+    /// The number of consecutive attempts that were lost or not begun.
     lost_in_a_row: usize,
     /// The number of answers that only another router could improve.
     unavailable: usize,
@@ -179,6 +201,7 @@ impl History {
         // A write that may have been applied is repeated until the deadline, to get a definite
         // answer.
         let unresolved = self.maybe_applied && self.kind == Kind::Write;
+        // A change without an id could be applied twice.
         if self.maybe_applied && !unresolved {
             return Next::End;
         }
@@ -223,10 +246,9 @@ impl History {
     fn again(&mut self, at_least: Option<Duration>, elsewhere: bool) -> Next {
         let jitter: f64 = rand::random_range(0.5..1.0);
         let wait = self.backoff.take().mul_f64(jitter);
-        Next::Again {
-            wait: wait.max(at_least.unwrap_or_default()),
-            elsewhere,
-        }
+        // The router may have asked for a longer pause.
+        let wait = wait.max(at_least.unwrap_or_default());
+        Next::Again { wait, elsewhere }
     }
 
     /// The error to report if no definite answer was received.

@@ -42,7 +42,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, sleep_until};
 use watchdog::tasks::spawn_owned;
 
-use self::pace::Pace;
+use self::pace::InFlightLimit;
 use crate::{
     Coordination, Error, MultiOp, MultiOpResult, Path, SessionState, SharedCoordination, Watch,
     Znode,
@@ -91,7 +91,7 @@ impl Asked {
 struct Queue {
     waiting: VecDeque<Asked>,
     is_pumped: bool,
-    pace: Pace,
+    in_flight_limit: InFlightLimit,
     /// The end of the [`DELETE_DELAY`], once it has begun.
     deletes_due: Option<Instant>,
 }
@@ -158,7 +158,7 @@ impl Joined {
                 if requests.is_empty() && queue.waiting.is_empty() {
                     return slot.leave(&mut queue);
                 }
-                let gap = queue.pace.gap(requests.len());
+                let gap = queue.in_flight_limit.gap(requests.len());
                 let gap = gap.filter(|_| queue.has_room(bytes));
                 let due = gap.and_then(|gap| Some(queue.due(now)?.max(last_sent + gap)));
                 if due.is_some_and(|at| at <= now) {
@@ -177,7 +177,7 @@ impl Joined {
                     bytes -= size;
                     // A failure may not have crossed the network.
                     if is_applied {
-                        self.queue.lock().pace.note(sent, Instant::now());
+                        self.queue.lock().in_flight_limit.note(sent, Instant::now());
                     }
                 }
                 () = self.arrived.notified(), if may_send => {}

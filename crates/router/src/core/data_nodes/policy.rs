@@ -1,4 +1,25 @@
-//! Decides what to do next for a request, as a pure state machine.
+//! The router's retry policy: decides what to do next for a request, as a pure state machine.
+//!
+//! A shard's leader can fail or change at any time, and a client should see only a delay. So the
+//! router fails over to other replicas, and retries with exponential backoff until the deadline. If
+//! a replica is silent, the router asks the next one but keeps the first attempt open: a *hedged
+//! request*. Each write has an id, so the shard applies it at most once.
+//!
+//! For example, a write goes to the replicas A, B and C, with the default timeouts. All are near.
+//! The former leader A is frozen, and B and C have not elected a new one yet:
+//!
+//! | time | what happens | the router then |
+//! |---|---|---|
+//! | 0 ms | the request begins | sends the write to A |
+//! | 500 ms | A is still silent | also sends it to B |
+//! | 501 ms | B answers `NO_LEADER` | sends it to C |
+//! | 502 ms | C answers `NO_LEADER` | pauses for 10 ms, and begins again |
+//!
+//! Further pauses last 20, 40, 80, 160 and then always 200 ms. The first success from any replica
+//! ends the request. If the deadline comes first, the client gets `OUTCOME_UNKNOWN`, because A may
+//! have applied the write.
+//!
+//! # The rules
 //!
 //! [`Policy::step`] gets an [`Event`] and the time since the request began, and returns one
 //! [`Step`]. It asks the replicas one after the other, in *rounds*. It follows the
@@ -50,6 +71,9 @@ use rpc::{Answer, NotSent, Outcome};
 /// Followers forward it to their leader. So if the leader's disk hangs, all replicas are silent
 /// until it has handed the shard over.
 const SILENCE_FACTOR: u32 = 4;
+
+/// The timeout of an attempt doubles at most this many times.
+const MOST_TIMEOUT_DOUBLINGS: u32 = 6;
 
 /// The detail of a `MOVED` that follows a write with an unknown outcome.
 const IN_DOUBT: &str = "in_doubt";
@@ -127,6 +151,15 @@ impl Limits {
     }
 }
 
+/// The latest attempt on a replica, while it has no answer.
+#[derive(Debug, Clone, Copy)]
+struct OpenAttempt {
+    /// When the router sent it, relative to the beginning of the request.
+    asked_at: Duration,
+    /// How long the router waits for it before it also asks another replica.
+    timeout: Duration,
+}
+
 #[derive(Debug, Clone, Copy)]
 struct Candidate {
     node: NodeId,
@@ -134,7 +167,7 @@ struct Candidate {
     suspect: bool,
     distance: Duration,
     /// When it was last asked and with which timeout, unless it has answered since.
-    owes_answer: Option<(Duration, Duration)>,
+    owes_answer: Option<OpenAttempt>,
     /// It is known to work on that attempt.
     is_working: bool,
     verdict: Option<Verdict>,
@@ -233,6 +266,7 @@ pub(crate) struct Policy {
     takes_old: bool,
     /// Number of attempts that timed out. Each full round of them doubles the timeout.
     silent: u32,
+    /// Number of rounds that have ended without success. Each doubles the pause.
     rounds: u32,
     token: Token,
     /// When the last step's timer ends.
@@ -303,12 +337,11 @@ impl Policy {
     /// Learns which replicas work on their attempts. Call it before each [`Event::TimeUp`].
     pub(super) fn observe(&mut self, now: Duration, mut is_working: impl FnMut(Owed) -> bool) {
         for it in &mut self.candidates {
-            it.is_working = it.owes_answer.is_some_and(|(asked, timeout)| {
-                let (node, waited) = (it.node, now.saturating_sub(asked));
+            it.is_working = it.owes_answer.is_some_and(|attempt| {
                 is_working(Owed {
-                    node,
-                    waited,
-                    timeout,
+                    node: it.node,
+                    waited: now.saturating_sub(attempt.asked_at),
+                    timeout: attempt.timeout,
                 })
             });
         }
@@ -391,15 +424,22 @@ impl Policy {
                         None => return Some(self.refuse(error)),
                     },
                 };
-                let conflict = verdict == Verdict::Conflict;
-                self.hint = leader.or(conflict.then_some(node)).or(self.hint);
+                if leader.is_some() {
+                    self.hint = leader;
+                } else if verdict == Verdict::Conflict {
+                    self.hint = Some(node);
+                }
                 self.last = Some(error);
                 verdict
             }
         };
         self.set_verdict(node, verdict);
-        (matches!(verdict, Verdict::Overloaded | Verdict::NoRoom) && self.gives_way(node))
-            .then(|| Step::Finish(Err(self.last.take().unwrap_or_else(overloaded))))
+        let is_overloaded = matches!(verdict, Verdict::Overloaded | Verdict::NoRoom);
+        if is_overloaded && self.gives_way(node) {
+            let error = self.last.take().unwrap_or_else(overloaded);
+            return Some(Step::Finish(Err(error)));
+        }
+        None
     }
 
     /// Whether to return `OVERLOADED` to the caller at once: no other replica can help, and there
@@ -512,7 +552,8 @@ impl Policy {
         let Some(candidate) = chosen else {
             return self.deadline_passed();
         };
-        let (node, suspect) = (candidate.node, candidate.suspect);
+        let node = candidate.node;
+        let suspect = candidate.suspect;
         self.ask(now, node, suspect);
         Step::Send(node, self.wake_at)
     }
@@ -535,13 +576,17 @@ impl Policy {
             patience += distance(asked).saturating_sub(distance(self.candidates.first()));
         }
         self.wake_at = self.limits.next_attempt(now, patience);
-        self.set_owes_answer(node, Some((now, self.wake_at.saturating_sub(now))));
+        let attempt = OpenAttempt {
+            asked_at: now,
+            timeout: self.wake_at.saturating_sub(now),
+        };
+        self.set_owes_answer(node, Some(attempt));
     }
 
     /// Whether an open attempt may still bring current data. A distant replica is silent for some
     /// round trips after one lost packet. Half of the request's time remains for old data.
     fn expects_answer(&self, now: Duration) -> bool {
-        let is_recent = |(asked, _)| now < asked + self.limits.unreachable_patience;
+        let is_recent = |it: OpenAttempt| now < it.asked_at + self.limits.unreachable_patience;
         let is_expected = |it: &Candidate| {
             let seems_alive = it.is_working || !(it.suspect || it.distance.is_zero());
             seems_alive && it.owes_answer.is_some_and(is_recent)
@@ -712,7 +757,7 @@ impl Policy {
         }
     }
 
-    fn set_owes_answer(&mut self, node: NodeId, owes: Option<(Duration, Duration)>) {
+    fn set_owes_answer(&mut self, node: NodeId, owes: Option<OpenAttempt>) {
         if let Some(candidate) = self.candidates.iter_mut().find(|c| c.node == node) {
             candidate.owes_answer = owes;
             candidate.is_working = false;
@@ -721,13 +766,14 @@ impl Policy {
 
     fn patience(&self) -> Duration {
         // The timeout stays the same for a whole round: all replicas but the last may be paused.
-        let rounds = self.silent / (self.candidates.len() as u32).max(1);
-        let rounds = if self.limits.is_bulk {
+        let replicas = (self.candidates.len() as u32).max(1);
+        let doublings = if self.limits.is_bulk {
             self.silent
         } else {
-            rounds
+            self.silent / replicas
         };
-        self.limits.attempt_timeout * 2u32.saturating_pow(rounds.min(6))
+        let factor = 2u32.saturating_pow(doublings.min(MOST_TIMEOUT_DOUBLINGS));
+        self.limits.attempt_timeout * factor
     }
 
     fn backoff(&self) -> Duration {

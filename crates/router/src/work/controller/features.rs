@@ -35,7 +35,7 @@ use model::{
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-use super::pace::Pace;
+use super::pace::LookSchedule;
 use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::data_nodes::describe::Answers;
 use crate::core::database::Database;
@@ -48,8 +48,10 @@ use crate::core::tables::quarantined::is_held;
 use crate::core::tables::{Wait, settings};
 use crate::work::delete_table;
 
-/// The first and the longest pause between two checks.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_secs(1));
+/// The first pause between two checks.
+const FIRST_PAUSE: Duration = Duration::from_millis(2);
+/// The longest pause between two checks.
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 /// The pause before data nodes are asked again whether they have given up an index.
 const DOUBTS_PAUSE: Duration = Duration::from_secs(1);
 /// The time limit of one request.
@@ -62,18 +64,18 @@ pub(super) type Doubted = Mutex<BTreeSet<TableId>>;
 
 /// Runs until it is dropped.
 pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubted) {
-    let mut pace = Pace::new(&database.directory, PAUSES.0, PAUSES.1);
+    let mut schedule = LookSchedule::new(&database.directory, FIRST_PAUSE, LONGEST_PAUSE);
     let mut waits = database.own_admin().reports.waits();
     // The snapshot of the last check, if that found nothing to do.
     let mut settled: Option<Arc<Snapshot>> = None;
     loop {
-        pace.wait().await;
+        schedule.wait().await;
         let snapshot = Arc::clone(&database.directory.snapshot());
         let is_settled = settled
             .as_ref()
             .is_some_and(|it| Arc::ptr_eq(it, &snapshot));
         if !snapshot.complete || is_settled && doubted.lock().is_empty() {
-            pace.rest(false);
+            schedule.rest(false);
             continue;
         }
         let doubted = std::mem::take(&mut *doubted.lock());
@@ -122,7 +124,7 @@ pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubte
         settled = (work.is_empty() && !has_orphans).then(|| Arc::clone(&snapshot));
         let failed: Vec<_> = stream::iter(work).buffer_unordered(AT_ONCE).collect().await;
         waits.set(failed.into_iter().flatten());
-        pace.rest(false);
+        schedule.rest(false);
     }
 }
 

@@ -1,6 +1,23 @@
-//! When the controller looks at the cluster: soon after each change of the directory, and then with
-//! growing pauses. In a large cluster, looks at all replicas take at most a tenth of its time.
-//! While clients only create, configure and delete tables, they take a hundredth.
+//! Decides when the controller *looks* at the cluster: when it fetches and examines the nodes' reports.
+//!
+//! The controller should react soon to a change. But in a large cluster each look is costly, and
+//! the directory may change all the time. So this schedule combines polling with exponential
+//! backoff, and a limit on the duty cycle:
+//!
+//! * A change of the directory brings a look soon. While nothing happens, the pauses double.
+//! * After a look at all replicas, the controller rests ten times as long as it has worked. So
+//!   these looks take at most a tenth of its time.
+//! * While clients only create, configure and delete tables, the changes are [routine](is_routine).
+//!   Then looks take a hundredth of the time, as far as the longest pause allows.
+//!
+//! For example, the repair of replicas normally pauses for 1, 2, 4, 8, 16, 30, 30, … seconds.
+//! Suppose that a look at 4,000 shards has taken 200 ms, and the pause has grown to 30 s:
+//!
+//! | what happens right after the look | the next look begins after |
+//! |---|---|
+//! | nothing | 30 s |
+//! | a client creates a table | 100 × 200 ms = 20 s |
+//! | a node leaves | 10 × 200 ms = 2 s, because the rest is longer than the first pause |
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,40 +32,50 @@ use crate::core::directory::{Directory, Snapshot, TableEntry};
 const REST_FACTOR: u32 = 10;
 /// The same after a [routine](is_routine) change, up to the longest pause.
 const ROUTINE_FACTOR: u32 = 100;
-/// A look that takes longer than this for each shard has waited for a silent node. Waiting is no
+/// A look that takes longer than this for each shard has waited for a silent node. Waiting is not
 /// work, and must not delay that node's repair.
 const WORK_PER_SHARD: Duration = Duration::from_micros(50);
 
-pub(super) struct Pace<'a> {
+/// The times of the looks of one task of the controller. See the [module](self).
+pub(super) struct LookSchedule<'a> {
+    /// The router's copy of the cluster's records.
     directory: &'a Directory,
     /// The directory at the latest change.
     seen: Arc<Snapshot>,
+    /// Signals each change of the directory.
     changes: watch::Receiver<u64>,
     /// The first pause after a change.
-    first: Duration,
+    first_pause: Duration,
     /// The longest pause, unless the first one is longer.
-    last: Duration,
-    /// The first pause after a routine change.
-    routine: Duration,
+    longest_pause: Duration,
+    /// A routine change shortens the pause only to this length.
+    routine_pause: Duration,
+    /// The present pause. It doubles after each look that finds nothing in progress.
     pause: Duration,
+    /// When the next look is due, unless the rest lasts longer.
     look_at: Instant,
     /// When the latest look began.
     begun: Instant,
-    /// No change brings a look before this time.
+    /// The end of the rest. No change brings a look before this time.
     rested_at: Instant,
 }
 
-impl<'a> Pace<'a> {
-    pub(super) fn new(directory: &'a Directory, first: Duration, last: Duration) -> Self {
+impl<'a> LookSchedule<'a> {
+    /// The first look is due after `first_pause`.
+    pub(super) fn new(
+        directory: &'a Directory,
+        first_pause: Duration,
+        longest_pause: Duration,
+    ) -> Self {
         Self {
             changes: directory.changes(),
             seen: Arc::clone(&directory.snapshot()),
             directory,
-            routine: first,
-            first,
-            last,
-            pause: first,
-            look_at: Instant::now() + first,
+            routine_pause: first_pause,
+            first_pause,
+            longest_pause,
+            pause: first_pause,
+            look_at: Instant::now() + first_pause,
             begun: Instant::now(),
             rested_at: Instant::now(),
         }
@@ -70,35 +97,43 @@ impl<'a> Pace<'a> {
         self.begun = Instant::now();
     }
 
+    /// Shortens the pause after a change of the directory.
     fn note_change(&mut self) {
-        let before = std::mem::replace(&mut self.seen, Arc::clone(&self.directory.snapshot()));
-        self.pause = if self.routine > self.first && is_routine(&before, &self.seen) {
-            self.pause.min(self.routine)
+        let latest = Arc::clone(&self.directory.snapshot());
+        let before = std::mem::replace(&mut self.seen, latest);
+        // If looks are cheap, all changes get the first pause, and the comparison is not needed.
+        let are_looks_costly = self.routine_pause > self.first_pause;
+        self.pause = if are_looks_costly && is_routine(&before, &self.seen) {
+            self.pause.min(self.routine_pause)
         } else {
-            self.first
+            self.first_pause
         };
         self.look_within(self.pause);
     }
 
-    /// Called when the reports of all replicas have been fetched and examined.
+    /// Begins the rest. Call it after you have fetched and examined the reports of all replicas.
     pub(super) fn looked_at(&mut self, snapshot: &Snapshot) {
         let shards: usize = snapshot.tables().map(|it| it.value.shards.len()).sum();
-        let work = self.begun.elapsed().min(WORK_PER_SHARD * shards as u32);
+        let most_work = WORK_PER_SHARD * shards as u32;
+        let work = self.begun.elapsed().min(most_work);
         self.rested_at = Instant::now() + work * REST_FACTOR;
-        self.routine = (work * ROUTINE_FACTOR).min(self.last);
+        self.routine_pause = (work * ROUTINE_FACTOR).min(self.longest_pause);
     }
 
-    /// Brings the next look forward, but not into the rest that the last one has earned.
+    /// Brings the next look forward, but not into the rest after the last one.
     pub(super) fn look_within(&mut self, pause: Duration) {
         self.look_at = self.look_at.min(Instant::now() + pause);
     }
 
-    /// Called after a look. If something is in progress, the next pause is short.
+    /// Schedules the next look. Call it after each look. If something is in progress, the pause is
+    /// short.
     pub(super) fn rest(&mut self, is_busy: bool) {
         self.pause = if is_busy {
-            self.first
+            self.first_pause
         } else {
-            (self.pause * 2).min(self.last).max(self.first)
+            let doubled = (self.pause * 2).min(self.longest_pause);
+            // Options can make the longest pause shorter than the first one, which then wins.
+            doubled.max(self.first_pause)
         };
         self.look_at = Instant::now() + self.pause;
     }
@@ -108,10 +143,13 @@ impl<'a> Pace<'a> {
 fn is_routine(before: &Snapshot, after: &Snapshot) -> bool {
     let is_kept = |old: &Arc<TableEntry>| match after.by_id(old.value.id) {
         Some(new) if Arc::ptr_eq(old, new) => true,
+        // An older version shows that ZooKeeper has lost a write.
         Some(new) => new.version >= old.version && new.value.shards == old.value.shards,
+        // So does a record that vanishes without a deletion.
         None => old.value.state == TableState::Deleting,
     };
-    before.live == after.live && before.members == after.members && before.tables().all(is_kept)
+    let has_same_nodes = before.live == after.live && before.members == after.members;
+    has_same_nodes && before.tables().all(is_kept)
 }
 
 #[cfg(test)]
@@ -143,19 +181,20 @@ mod tests {
         ];
         let second = Duration::from_secs(1);
         for (case, (seconds, change)) in cases.into_iter().enumerate() {
-            let (directory, mut snapshot) = (Directory::new(), sample::records(1, 1000));
+            let directory = Directory::new();
+            let mut snapshot = sample::records(1, 1000);
             directory.publish(snapshot.clone());
-            let mut pace = Pace::new(&directory, second, 30 * second);
+            let mut schedule = LookSchedule::new(&directory, second, 30 * second);
             for _ in 0..5 {
-                pace.wait().await;
+                schedule.wait().await;
                 tokio::time::sleep(Duration::from_millis(50)).await;
-                pace.looked_at(&snapshot);
-                pace.rest(false);
+                schedule.looked_at(&snapshot);
+                schedule.rest(false);
             }
             change(&mut snapshot);
             directory.publish(snapshot);
             let begun = Instant::now();
-            pace.wait().await;
+            schedule.wait().await;
             assert_eq!(begun.elapsed().as_secs(), seconds, "case {case}");
         }
     }
@@ -164,15 +203,16 @@ mod tests {
     async fn only_work_lengthens_the_rest_and_no_change_shortens_it() {
         let second = Duration::from_secs(1);
         for (shards, look_millis, rest) in [(4000, 20, 1), (4000, 200, 2), (12, 2000, 1)] {
-            let (directory, snapshot) = (Directory::new(), sample::records(1, shards));
-            let mut pace = Pace::new(&directory, second, 30 * second);
-            pace.wait().await;
+            let directory = Directory::new();
+            let snapshot = sample::records(1, shards);
+            let mut schedule = LookSchedule::new(&directory, second, 30 * second);
+            schedule.wait().await;
             tokio::time::sleep(Duration::from_millis(look_millis)).await;
-            pace.looked_at(&snapshot);
-            pace.rest(true);
+            schedule.looked_at(&snapshot);
+            schedule.rest(true);
             directory.publish(snapshot);
             let begun = Instant::now();
-            pace.wait().await;
+            schedule.wait().await;
             assert_eq!(begun.elapsed().as_secs(), rest, "{shards} shards");
         }
     }

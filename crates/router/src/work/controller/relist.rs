@@ -31,7 +31,7 @@ use tracing::{debug, warn};
 
 use super::features::Doubted;
 use super::index_marks::MARKED;
-use super::pace::Pace;
+use super::pace::LookSchedule;
 use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::database::Database;
 use crate::core::directory::read;
@@ -49,15 +49,15 @@ const INDEX_AWAITED_FOR: Duration = Duration::from_secs(10);
 /// Runs until it is dropped.
 pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubted) {
     let first_pause = database.options.timing.relist_after;
-    let mut pace = Pace::new(&database.directory, first_pause, LAST_LOOK);
+    let mut schedule = LookSchedule::new(&database.directory, first_pause, LAST_LOOK);
     let mut waiting = BTreeMap::new();
     loop {
-        pace.wait().await;
+        schedule.wait().await;
         if let Err(error) = look(database, session, doubted, &mut waiting).await {
             debug!(%error, "can't list lost tables again now");
         }
-        pace.looked_at(&database.directory.snapshot());
-        pace.rest(false);
+        schedule.looked_at(&database.directory.snapshot());
+        schedule.rest(false);
     }
 }
 

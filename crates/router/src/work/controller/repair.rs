@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
 use self::planner::Planner;
-use super::pace::Pace;
+use super::pace::LookSchedule;
 use crate::core::cluster::maintenance;
 use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::database::Database;
@@ -31,8 +31,10 @@ use crate::core::directory::TableEntry;
 use crate::core::placement::Cluster;
 use crate::core::session::Session;
 
-/// Pause between two looks at the nodes: initial and maximum.
-const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+/// The first pause between two looks at the nodes.
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+/// The longest pause between them.
+const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 /// How often the nodes are asked for new holes during a longer pause.
 const HOLES_PAUSE: Duration = Duration::from_secs(5);
 
@@ -40,24 +42,23 @@ const HOLES_PAUSE: Duration = Duration::from_secs(5);
 pub(super) async fn run(database: &Database, session: &Session) {
     let timing = &database.options.timing;
     let (mut planner, begin) = (Planner::new(timing.clone()), Instant::now());
-    let longest = PAUSE
-        .1
+    let longest = LONGEST_PAUSE
         .min(timing.replace_stopped_after)
         .min(timing.balance_every);
-    let mut pace = Pace::new(&database.directory, PAUSE.0, longest);
+    let mut schedule = LookSchedule::new(&database.directory, FIRST_PAUSE, longest);
     let mut holes = BTreeSet::new();
     loop {
         tokio::select! {
             biased;
-            () = pace.wait() => {}
+            () = schedule.wait() => {}
             () = until_new_hole(database, &mut holes) => {
-                pace.rest(true);
+                schedule.rest(true);
                 continue;
             }
         }
         let snapshot = Arc::clone(&database.directory.snapshot());
         if !snapshot.complete {
-            pace.rest(false);
+            schedule.rest(false);
             continue;
         }
         let answers = database
@@ -65,7 +66,7 @@ pub(super) async fn run(database: &Database, session: &Session) {
             .ask(Purpose::Decision, &snapshot.live, Question::replicas(None))
             .await;
         let plan = planner.plan(begin.elapsed(), &mut Cluster::new(&snapshot, &answers));
-        pace.looked_at(&snapshot);
+        schedule.looked_at(&snapshot);
         let changes = plan.changes.iter().map(|change| async move {
             if let Err(reason) = database.data_nodes.change_members(change).await {
                 debug!(
@@ -82,7 +83,7 @@ pub(super) async fn run(database: &Database, session: &Session) {
         }
         maintenance::clear_if_over(database.own_admin(), &*session.store, &snapshot, &answers)
             .await;
-        pace.rest(plan.is_busy);
+        schedule.rest(plan.is_busy);
     }
 }
 

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use tracing::{debug, warn};
 
 use super::features::soon;
-use super::pace::Pace;
+use super::pace::LookSchedule;
 use crate::core::admin::Admin;
 use crate::core::background::reporter::{Reports, Splits};
 use crate::core::data_nodes::ask::{Purpose, Question};
@@ -23,8 +23,10 @@ use crate::core::placement::Cluster;
 use crate::core::tables::split::planner::{Plan, Planner};
 use crate::core::tables::split::{self, driver};
 
-/// The first and the longest pause between two looks.
-const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
+/// The first pause between two looks.
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+/// The longest pause between them.
+const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 /// With a lower split size, shards outgrow it within seconds. So the pause does not grow.
 const SMALL_BYTES: u64 = 64 << 20;
 /// After a split, the slowest replica gets this time to start the children. The pause doubles
@@ -44,23 +46,23 @@ impl Drop for Reporting<'_> {
 pub(super) async fn run(admin: &Admin) {
     let split_bytes = admin.options.split_bytes;
     let longest = if (1..SMALL_BYTES).contains(&split_bytes) {
-        PAUSE.0
+        FIRST_PAUSE
     } else {
-        PAUSE.1
+        LONGEST_PAUSE
     };
-    let mut pace = Pace::new(&admin.directory, PAUSE.0, longest);
+    let mut schedule = LookSchedule::new(&admin.directory, FIRST_PAUSE, longest);
     let (mut planner, mut drivers) = (Planner::new(split_bytes), JoinSet::new());
     let (begin, reporting) = (Instant::now(), Reporting(&admin.reports));
-    let mut settle = PAUSE.0;
+    let mut settle = FIRST_PAUSE;
     loop {
         let mut ended = tokio::select! {
             biased;
             Some(ended) = drivers.join_next() => Some(ended),
-            () = pace.wait() => None,
+            () = schedule.wait() => None,
         };
         if ended.is_some() {
-            pace.look_within(SETTLE);
-            pace.wait().await;
+            schedule.look_within(SETTLE);
+            schedule.wait().await;
         }
         while let Some(ended) = ended.take().or_else(|| drivers.try_join_next()) {
             match ended {
@@ -81,14 +83,14 @@ pub(super) async fn run(admin: &Admin) {
         let mut plan = Plan::default();
         if !tables.is_empty() {
             plan = look(admin, &tables, &mut planner, begin).await;
-            pace.looked_at(&snapshot);
+            schedule.looked_at(&snapshot);
         } else if drivers.is_empty() {
             planner = Planner::new(split_bytes);
         }
-        pace.rest(false);
-        settle = (settle * 2).min(PAUSE.0);
-        if settle < PAUSE.0 && plan.start.is_empty() && !tables.is_empty() {
-            pace.look_within(settle);
+        schedule.rest(false);
+        settle = (settle * 2).min(FIRST_PAUSE);
+        if settle < FIRST_PAUSE && plan.start.is_empty() && !tables.is_empty() {
+            schedule.look_within(settle);
         }
         for (id, work) in plan.start {
             let admin = admin.clone();

@@ -24,12 +24,14 @@ pub(super) struct Nodes {
     has_index_lag: bool,
     has_late_expiry: bool,
     has_manual_expiry: bool,
-    pace: watch::Sender<Pace>,
+    index_controls: watch::Sender<IndexControls>,
     last_writes: Mutex<BTreeMap<NodeId, LastWrites>>,
 }
 
+/// What the test controls have set for the delivery of changes to indexes.
 #[derive(Default)]
-struct Pace {
+struct IndexControls {
+    /// No change reaches an index.
     is_held: bool,
     /// `--rough` lets no index lag.
     is_paused: bool,
@@ -42,7 +44,7 @@ pub(super) struct Hurry<'a>(&'a Nodes);
 
 impl Drop for Hurry<'_> {
     fn drop(&mut self) {
-        self.0.pace.send_modify(|it| it.hurry -= 1);
+        self.0.index_controls.send_modify(|it| it.hurry -= 1);
     }
 }
 
@@ -52,7 +54,7 @@ impl Nodes {
             has_index_lag: settings.has(Effect::IndexLag),
             has_late_expiry: settings.has(Effect::LateExpiry),
             has_manual_expiry: settings.manual_expiry,
-            pace: watch::Sender::default(),
+            index_controls: watch::Sender::default(),
             last_writes: Mutex::default(),
         }
     }
@@ -67,23 +69,24 @@ impl Nodes {
     }
 
     pub(super) fn is_paused(&self) -> bool {
-        self.pace.borrow().is_paused
+        self.index_controls.borrow().is_paused
     }
 
     pub(super) fn set_paused(&self, is_paused: bool) {
-        self.pace.send_modify(|it| it.is_paused = is_paused);
+        self.index_controls
+            .send_modify(|it| it.is_paused = is_paused);
     }
 
     pub(super) fn holds_indexes(&self) -> bool {
-        self.pace.borrow().is_held
+        self.index_controls.borrow().is_held
     }
 
     pub(super) fn hold_indexes(&self, is_held: bool) {
-        self.pace.send_modify(|it| it.is_held = is_held);
+        self.index_controls.send_modify(|it| it.is_held = is_held);
     }
 
     pub(super) fn hurry(&self) -> Hurry<'_> {
-        self.pace.send_modify(|it| it.hurry += 1);
+        self.index_controls.send_modify(|it| it.hurry += 1);
         Hurry(self)
     }
 
@@ -101,13 +104,13 @@ impl TestHooks for Nodes {
 
     fn before_index_writes(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            let mut pace = self.pace.subscribe();
+            let mut controls = self.index_controls.subscribe();
             if self.has_index_lag {
                 let lag = Duration::from_millis(rand::random_range(ROUGH_WAIT_MILLIS));
-                drop(timeout(lag, pace.wait_for(|it| it.hurry > 0 || it.is_paused)).await);
+                drop(timeout(lag, controls.wait_for(|it| it.hurry > 0 || it.is_paused)).await);
             }
             // Can't fail: the sender is still there.
-            drop(pace.wait_for(|it| !it.is_held).await);
+            drop(controls.wait_for(|it| !it.is_held).await);
         })
     }
 
