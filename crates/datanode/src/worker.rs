@@ -21,6 +21,18 @@
 //! combines it with others into a proposal. `effects` sends the entry to the log and to the
 //! followers. Once the entry is durable on a majority, `effects` sends it to the applier, with the
 //! caller's [`Reply`](crate::operation::Reply), which the applier answers.
+//!
+//! # Flow control
+//!
+//! | module | limits | by |
+//! |---|---|---|
+//! | `requests` | the operations that wait for one shard | load shedding |
+//! | `flush` | the size of an entry, and the uncommitted entries | batching, load shedding |
+//! | `disks` | the entries that wait for this node's disks | backpressure |
+//! | `throttle` | the writes during a new replica's snapshot | backpressure |
+//! | `lagging` | the old entries in flight to a follower | a sliding window |
+//! | `log_budget` | the log that the node keeps for other members | a quota |
+//! | `transfers`, `snapshots` | repeated snapshots | exponential backoff |
 
 mod absences;
 mod at_least;
@@ -72,9 +84,10 @@ use crate::wire::PeerMessage;
 use environment::Now;
 
 /// Bytes of entries that all groups together may keep in memory for slow followers, approximately.
-/// The other two values are the minimum and the maximum per group.
 const TAIL_BYTES: usize = 64 << 20;
+/// The least that one group may keep of them.
 const MIN_TAIL_BYTES: usize = 64 << 10;
+/// The most that one group may keep of them.
 const MAX_TAIL_BYTES: usize = 4 << 20;
 
 impl Worker {
@@ -257,12 +270,16 @@ impl Worker {
         self.look_for_pause(turn);
         self.end_waits_of_early_reads(turn);
         let shards: Vec<_> = self.awake.iter().copied().collect();
-        let (tuning, leaving) = (self.tuning.clone(), self.leaving);
-        let (tail_bytes, allowances) = (self.tail_bytes(), self.allowances.clone());
+        let tuning = self.tuning.clone();
+        let leaving = self.leaving;
+        let tail_bytes = self.tail_bytes();
+        let allowances = self.allowances.clone();
         let ticks = self.relied.ticks();
         let mut transfers = preferred_leader::TRANSFERS_PER_TICK;
-        let (mut applies, mut witnesses) = (false, Vec::new());
-        let (mut has_outrun, mut fetching) = (false, Vec::new());
+        let mut applies = false;
+        let mut witnesses = Vec::new();
+        let mut has_outrun = false;
+        let mut fetching = Vec::new();
         for shard in shards {
             let now = turn.now;
             let mut news = None;
@@ -280,7 +297,9 @@ impl Worker {
                 let followers = group.replica.progress();
                 group.follow_transfers(&followers);
                 has_outrun |= group.transfers.has_outrun();
-                fetching.extend(group.follow_lagging(&followers).then_some(shard));
+                if group.follow_lagging(&followers) {
+                    fetching.push(shard);
+                }
                 group.replica.set_tail_bytes(tail_bytes);
                 group.replica.tick();
                 group.regular_checkpoint(now.monotonic_millis, tuning.checkpoint_interval_millis);
@@ -419,8 +438,9 @@ impl Worker {
 
     /// How many bytes each group may keep in memory for slow followers.
     fn tail_bytes(&self) -> usize {
-        (TAIL_BYTES / (self.groups.len() * self.tuning.workers).max(1))
-            .clamp(MIN_TAIL_BYTES, MAX_TAIL_BYTES)
+        // The other workers have about as many groups as this one.
+        let groups_of_node = (self.groups.len() * self.tuning.workers).max(1);
+        (TAIL_BYTES / groups_of_node).clamp(MIN_TAIL_BYTES, MAX_TAIL_BYTES)
     }
 
     fn close_batch(&mut self, turn: &mut Turn) {

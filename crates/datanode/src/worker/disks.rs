@@ -1,8 +1,16 @@
 //! Tracks how far this node's disks are behind the worker's requests.
 //!
 //! Raft needs only a majority, so the other nodes continue at their own pace if one node's disk is
-//! slow. The work that this node can't write or apply in time must not pile up, and clients must
-//! not wait for it:
+//! slow. The entries that this node has yet to write or apply are its *backlog*, and stay in memory.
+//! So the node applies *backpressure*, with a *high and a low watermark*. The gap between the two
+//! keeps it from switching with every entry.
+//!
+//! For example, take one worker with the default limit of 128 MiB. Entries arrive at 100 MiB/s, and
+//! the disks finish 60 MiB/s. After 3.2 s the backlog exceeds the limit, and the node accepts no more
+//! entries. About a second later the backlog is down to 64 MiB, and the node accepts them again.
+//! Several workers divide the limit equally, and each counts its own backlog.
+//!
+//! Clients must not wait for a disk that is full or hangs either:
 //!
 //! | the worker observes | result |
 //! |---|---|
@@ -32,17 +40,21 @@ pub(super) struct Disks {
     pub(super) room: Room,
     /// The node's wall clock is wrong. Like a lack of space, that makes it unfit to lead.
     pub(super) wrong_clock: bool,
-    /// So does a part of the process that the watchdog has found stuck.
+    /// The watchdog has found a part of the process stuck. That also makes the node unfit to lead.
     pub(super) is_stuck: bool,
     /// Bytes of entries that wait, over all groups.
     backlog: usize,
     /// The backlog has exceeded its limit and is not yet back at half of it.
     over: bool,
+    /// The wait for the log to make records durable.
     log: Wait,
+    /// The wait for the applier to apply entries.
     applier: Wait,
+    /// The wait for the state store to become durable.
     store: Wait,
     /// The problem that was last reported to operators.
     trouble: String,
+    /// Whether the worker has reported a disk that hangs. It does so only once.
     reported: bool,
 }
 
@@ -93,18 +105,23 @@ impl Disks {
     /// Updates the backlog after that of one group has changed.
     pub(super) fn count(&mut self, before: usize, now: usize, tuning: &Tuning) {
         self.backlog = (self.backlog + now).saturating_sub(before);
-        let most = tuning.max_backlog_bytes;
-        self.over = self.backlog > if self.over { most / 2 } else { most };
+        let watermark = if self.over {
+            tuning.max_backlog_bytes / 2
+        } else {
+            tuning.max_backlog_bytes
+        };
+        self.over = self.backlog > watermark;
     }
 
-    /// Whether the backlog exceeds its limit.
+    /// Whether the backlog has exceeded its limit and is not yet back at half of it.
     pub(super) fn is_over(&self) -> bool {
         self.over
     }
 
     /// Whether there was no progress for so long that clients should ask another node.
     pub(super) fn is_stalled(&self, tuning: &Tuning) -> bool {
-        self.log.ticks.max(self.applier.ticks) > 2 * tuning.election_ticks
+        let longest_wait = self.log.ticks.max(self.applier.ticks);
+        longest_wait > 2 * tuning.election_ticks
     }
 
     /// Whether that has lasted for [`HUNG_MILLIS`].
@@ -114,11 +131,14 @@ impl Disks {
 
     /// What the replicas of this node can currently do.
     pub(super) fn fitness(&self, tuning: &Tuning) -> Fitness {
-        let full = self.over || self.is_stalled(tuning);
-        if full && !mutant!(FullFollowerAccepts) || !self.room.entries {
-            Fitness::Full
-        } else if !self.room.growth || self.wrong_clock || self.is_stuck && !mutant!(StuckNodeLeads)
-        {
+        let is_behind = self.over || self.is_stalled(tuning);
+        let refuses_entries = (is_behind && !mutant!(FullFollowerAccepts)) || !self.room.entries;
+        if refuses_entries {
+            return Fitness::Full;
+        }
+        let is_unfit_to_lead =
+            !self.room.growth || self.wrong_clock || (self.is_stuck && !mutant!(StuckNodeLeads));
+        if is_unfit_to_lead {
             Fitness::Following
         } else {
             Fitness::Leading

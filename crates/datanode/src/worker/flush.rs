@@ -1,5 +1,13 @@
 //! Turns the operations that a turn has gathered into proposals and ReadIndex rounds.
 //!
+//! Each entry costs messages and a sync, so the worker *batches* (*group commit*). It uses no timer:
+//! a batch is what arrived during the last turn. An entry ends at 1,024 commands, or with the command
+//! that takes it to 1 MiB. For example, 2,500 small puts for one shard become three entries.
+//!
+//! Raft refuses an entry that would take a group's uncommitted entries beyond 64 MiB. That happens
+//! if a majority stores entries more slowly than clients write. Each write of the entry then fails
+//! with `OVERLOADED`. During a transfer of the leadership, each fails with `NO_LEADER`.
+//!
 //! This is the last moment before the operations start. Operations that were cancelled by now are
 //! dropped here. After this, a write can no longer be cancelled, but the applier may still skip a
 //! read.
@@ -52,7 +60,9 @@ impl Running {
     pub(super) fn flush_proposals(&mut self, now: Now, levels: &Levels) {
         let mut proposals = std::mem::take(&mut self.proposals).into_iter().peekable();
         while proposals.peek().is_some() {
-            let (mut commands, mut waiters, mut bytes) = (Vec::new(), Vec::new(), 0);
+            let mut commands = Vec::new();
+            let mut waiters = Vec::new();
+            let mut bytes = 0;
             while commands.len() < limits::MAX_ENTRY_COMMANDS && bytes < limits::MAX_ENTRY_BYTES {
                 let Some(Proposal { command, waiter }) = proposals.next() else {
                     break;
@@ -67,6 +77,7 @@ impl Running {
         }
     }
 
+    /// Proposes one entry. If Raft refuses it, all of its commands fail.
     fn propose(&mut self, payload: Bytes, waiters: Vec<Option<Waiter>>) {
         match self.replica.propose(payload) {
             Ok((term, index)) => {

@@ -1,5 +1,10 @@
 //! The worker's decisions about snapshots: which follower needs one, whether to accept one, and
 //! when an installed one takes effect.
+//!
+//! Each attempt to send a snapshot reads the whole shard, and the cause of a failure may last. So
+//! the leader retries with *exponential backoff*: after 1, 2, 4, 8 and 16 s, and then every 30 s. A
+//! follower that was unreachable or lacked space gets its snapshot as soon as it has recovered.
+//! [`transfers`](super::transfers) handles snapshots that succeed, but too late.
 
 use model::ShardId;
 use raft::{Fitness, FollowerProgress, Index, Membership, ReplicaId, Term};
@@ -13,7 +18,8 @@ impl Worker {
     pub(super) fn snapshot_begun(&mut self, shard: ShardId, to: ReplicaId, turn: &mut Turn) {
         self.with_running(shard, turn, |group| {
             // The durable index is 0 for a moment after a start.
-            let index = group.durable.max(group.replica.snapshot_point().0);
+            let (purged, _) = group.replica.snapshot_point();
+            let index = group.durable.max(purged);
             group.transfers.begin(to, index);
         });
     }
@@ -128,9 +134,12 @@ impl Worker {
     }
 }
 
-/// The shortest and the longest wait before a snapshot is sent again, in ticks. With ticks of 50
-/// ms, one second and half a minute.
-const RETRY_TICKS: (u64, u64) = (20, 600);
+/// The shortest wait before a failed snapshot is sent again. With ticks of 50 ms, a second.
+const MIN_RETRY_TICKS: u64 = 20;
+/// The longest such wait. With ticks of 50 ms, half a minute.
+const MAX_RETRY_TICKS: u64 = 600;
+/// This many doublings take the shortest wait beyond the longest. Many more would overflow.
+const MAX_DOUBLINGS: u32 = 10;
 
 impl Running {
     /// Called once per tick.
@@ -145,7 +154,7 @@ impl Running {
     }
 
     pub(super) fn pinned_for(&self, followers: &[FollowerProgress]) -> Option<Index> {
-        let purged = self.replica.snapshot_point().0;
+        let (purged, _) = self.replica.snapshot_point();
         followers
             .iter()
             .filter_map(|it| self.transfers.pin(it, self.learner()))
@@ -158,7 +167,8 @@ impl Running {
     pub(super) fn snapshot_failed(&mut self, to: ReplicaId, ticks: u64) {
         let was_fit = self.is_fit(to);
         let retry = self.retries.entry(to).or_default();
-        let wait = (RETRY_TICKS.0 << retry.failures.min(10)).min(RETRY_TICKS.1);
+        let doublings = retry.failures.min(MAX_DOUBLINGS);
+        let wait = (MIN_RETRY_TICKS << doublings).min(MAX_RETRY_TICKS);
         *retry = Retry {
             failures: retry.failures + 1,
             at: Some(ticks + wait),
@@ -176,8 +186,10 @@ impl Running {
             return self.retries.clear();
         }
         let waiting = self.retries.iter().filter(|(_, retry)| retry.at.is_some());
-        let due = waiting
-            .filter(|(to, retry)| self.is_fit(**to) && (!retry.was_fit || retry.at <= Some(ticks)));
+        let due = waiting.filter(|(to, retry)| {
+            let wait_is_over = !retry.was_fit || retry.at <= Some(ticks);
+            self.is_fit(**to) && wait_is_over
+        });
         for to in due.map(|(&to, _)| to).collect::<Vec<_>>() {
             self.replica.snapshot_sent(to, Err(()));
             if let Some(retry) = self.retries.get_mut(&to) {

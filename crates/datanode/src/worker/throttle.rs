@@ -1,32 +1,53 @@
 //! Slows down the writers of a shard whose log grows faster than a new replica can catch up.
 //!
-//! The leader keeps a limited amount of log for a learner. If more is written during a snapshot,
-//! the learner needs another one, and a busy shard would never be repaired. So after two such
-//! snapshots the log may only approach its limit: writes get slower and slower, but never stop.
+//! A new replica (a *learner*) gets a snapshot, and then the log that was written meanwhile. The
+//! leader keeps a limited amount of that log. If clients write more, they have *outrun* the
+//! snapshot, and the learner needs another one. A busy shard would never be repaired.
 //!
-//! There are two limits, and a write passes if either allows it. One is the group's *own* space.
-//! The other is its share of the node's [budget](super::log_budget), which is usually larger.
-//! The budget can shrink under a snapshot. So if that one is outrun too, only the own space counts.
+//! So from the third snapshot on, the leader applies *backpressure*. It grants the writers an
+//! *allowance* of log, which grows with time, and refuses writes beyond it with `OVERLOADED`. The
+//! allowance approaches a limit and never reaches it. So writes get slower, but never stop:
+//!
+//! ```text
+//! allowance = room × ticks / (ticks + 600)
+//! ```
+//!
+//! For example, take a space of 256 MiB, of which nothing is used. The room is three quarters of it,
+//! 192 MiB. With ticks of 50 ms, clients may write 96 MiB in the first 30 s. They may write 48 MiB
+//! more in the next 60 s, and 24 MiB more in the 120 s after that.
+//!
+//! # Two spaces
+//!
+//! A write passes if the allowance in either of two spaces permits it:
+//!
+//! * The group's *own* space, which is 256 MiB by default.
+//! * Its *share* of the node's [budget](super::log_budget), which is usually larger.
+//!
+//! The budget can shrink during a snapshot, so the writers can outrun the third snapshot too. From
+//! the fourth on, only the own space counts.
 
-/// The number of snapshots that the log may outrun.
+/// The number of snapshots that the writers may outrun before the leader slows them down.
 const FREE_SNAPSHOTS: u32 = 2;
-/// After this many ticks, the writers have used half of the room in the log.
+/// After this many ticks, the allowance is half of the room in the log.
 const HALF_TICKS: u64 = 600;
 
-/// What the log since a snapshot takes of some space, in bytes.
+/// How much of a space the log after a snapshot takes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Usage {
+    /// The bytes that this log takes.
     pub(super) used: u64,
+    /// The size of the space, in bytes.
     pub(super) space: u64,
 }
 
 impl Usage {
-    /// The last quarter is for the time in which the learner catches up with the log.
+    /// The most that the log may take during the snapshot. The last quarter of the space is for the
+    /// writes that arrive while the learner catches up with the log.
     fn limit(self) -> u64 {
         self.space / 4 * 3
     }
 
-    /// Whether a quarter of the limit is left.
+    /// Whether more than a quarter of the limit is left.
     fn has_room(self) -> bool {
         self.used < self.limit() / 4 * 3
     }
@@ -35,8 +56,9 @@ impl Usage {
 /// An allowance that grows towards a limit, and never reaches it.
 #[derive(Debug)]
 struct Allowance {
+    /// The tick at which it began to grow.
     since_ticks: u64,
-    /// The usage at that tick.
+    /// The usage at that tick. A lower one replaces it if the log shrinks.
     first: Usage,
 }
 
@@ -45,25 +67,31 @@ impl Allowance {
         Self { since_ticks, first }
     }
 
+    /// Whether the log, which takes `used` bytes, has grown by more than the allowance.
     fn is_exceeded(&mut self, ticks: u64, used: u64) -> bool {
         self.first.used = self.first.used.min(used);
         let room = self.first.limit().saturating_sub(self.first.used);
-        let passed = ticks - self.since_ticks;
-        let granted = u128::from(room) * u128::from(passed) / u128::from(passed + HALF_TICKS);
-        u128::from(used - self.first.used) > granted
+        let elapsed = ticks - self.since_ticks;
+        let granted = u128::from(room) * u128::from(elapsed) / u128::from(elapsed + HALF_TICKS);
+        let written = used - self.first.used;
+        u128::from(written) > granted
     }
 }
 
+/// The throttle of one group. See the [module](self).
 #[derive(Debug, Default)]
 pub(super) struct Throttle {
-    /// The snapshots that the present learner has installed.
+    /// The number of snapshots that the present learner has installed.
     installed: u32,
-    /// These two exist during a snapshot that slows the writers down.
+    /// The allowance in the group's own space. It exists only during a throttled snapshot.
     own: Option<Allowance>,
+    /// The allowance in the group's share of the budget. It exists only during the first throttled
+    /// snapshot.
     shared: Option<Allowance>,
 }
 
 impl Throttle {
+    /// Called when the learner has installed a snapshot.
     pub(super) fn snapshot_installed(&mut self) {
         self.installed += 1;
         self.release();
@@ -75,7 +103,7 @@ impl Throttle {
         self.shared = None;
     }
 
-    /// Whether a write must wait, while the learner is getting a snapshot.
+    /// Whether the leader must refuse a write. Call it while the learner is getting a snapshot.
     pub(super) fn refuses(&mut self, ticks: u64, own: Usage, shared: Usage) -> bool {
         if self.installed < FREE_SNAPSHOTS || mutant!(LearnerOutrun) {
             return false;
@@ -87,13 +115,16 @@ impl Throttle {
         if self.installed > FREE_SNAPSHOTS && !mutant!(ShareOutrunsLearner) {
             return exceeds(&mut self.own, own);
         }
-        // With a new share, the allowances begin again at the present size, but the own one keeps its
-        // credit. A share that is nearly used up would stop all writes. Then the old one stays.
-        let is_new = |it: &Allowance| it.first.space != shared.space;
-        if self.shared.as_ref().is_some_and(is_new) && (own.has_room() || shared.has_room()) {
+        // If the share has changed, the allowances begin again at the log's present size. With both
+        // spaces nearly used up, that would stop all writes. Then the old allowances stay.
+        let has_other_share = |it: &Allowance| it.first.space != shared.space;
+        let share_has_changed = self.shared.as_ref().is_some_and(has_other_share);
+        if share_has_changed && (own.has_room() || shared.has_room()) {
             self.shared = None;
+            // An own allowance that is not used up stays, so that the writers don't lose the rest.
             self.own.take_if(|it| it.is_exceeded(ticks, own.used));
         }
+        // Both calls must run, because the first call for a space starts its allowance.
         let exceeds_own = exceeds(&mut self.own, own);
         let exceeds_shared = exceeds(&mut self.shared, shared);
         exceeds_own && exceeds_shared

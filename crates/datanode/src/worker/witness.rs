@@ -95,11 +95,14 @@ impl Running {
         };
         let followers = self.replica.progress().into_iter();
         let voters = followers.filter(|it| it.active && it.id != learner);
+        let half_of_room = PIN_FACTOR / 2 * tuning.group_log_bytes;
         let (burdened, others): (Vec<_>, Vec<_>) = voters.partition(|it| {
-            it.fitness == Fitness::Following
-                && self.log_size.bytes_after(it.applied) > PIN_FACTOR / 2 * tuning.group_log_bytes
+            it.fitness == Fitness::Following && self.log_size.bytes_after(it.applied) > half_of_room
         });
-        !burdened.is_empty() && 2 * (others.len() + 1) <= self.replica.membership().voters.len()
+        // The leader's own vote counts too.
+        let other_votes = others.len() + 1;
+        let others_are_majority = 2 * other_votes > self.replica.membership().voters.len();
+        !burdened.is_empty() && !others_are_majority
     }
 
     /// The answer of a witness to any request.
