@@ -1,5 +1,15 @@
-//! Admission control: limits the operations and bytes in flight on a node, so that its memory use
-//! stays bounded.
+//! Admission control: limits the operations and bytes in flight on a node.
+//!
+//! Each operation takes memory until the node has answered it. If operations arrive faster than
+//! they end, a queue without a limit would use up the memory. So the node *sheds load*: beyond a
+//! *concurrency limit*, it refuses an operation at once with `OVERLOADED`. Nothing waits here.
+//!
+//! By default the limits are 20,000 operations and 128 MiB. For example, puts of 1 KiB reach the
+//! first limit with about 20 MiB in flight. Puts of 400 KiB reach the second: the node admits 328
+//! and refuses the next, until one of them has ended.
+//!
+//! The node compares only what is already in flight with the limits. So the last operation may
+//! exceed the limit for bytes, and a large operation has the same chance as a small one.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -10,21 +20,29 @@ use api::{Error, Reason};
 /// Counts operations and bytes in flight.
 #[derive(Debug, Clone)]
 pub struct Admission {
+    /// Shared by all clones and their permits.
     counters: Arc<Counters>,
+    /// With this many operations in flight, the node refuses further ones.
     max_operations: usize,
+    /// With this many bytes in flight, it refuses them too.
     max_bytes: usize,
 }
 
+/// What is in flight.
 #[derive(Debug, Default)]
 struct Counters {
+    /// The number of permits.
     operations: AtomicUsize,
+    /// The sum of their bytes.
     bytes: AtomicUsize,
 }
 
 /// Permission for one operation. Dropping it frees its share of the limits.
 #[derive(Debug)]
 pub struct Permit {
+    /// The counters that include this operation.
     counters: Arc<Counters>,
+    /// The size of the operation.
     bytes: usize,
 }
 
@@ -44,13 +62,14 @@ impl Admission {
 
     /// Admits an operation of this size, or fails with `OVERLOADED`.
     pub fn admit(&self, bytes: usize) -> Result<Permit, Error> {
-        let operations = self.counters.operations.fetch_add(1, Ordering::Relaxed);
-        let in_flight = self.counters.bytes.fetch_add(bytes, Ordering::Relaxed);
+        let operations_before = self.counters.operations.fetch_add(1, Ordering::Relaxed);
+        let bytes_before = self.counters.bytes.fetch_add(bytes, Ordering::Relaxed);
+        // After a refusal, dropping the permit takes both additions back.
         let permit = Permit {
             counters: self.counters.clone(),
             bytes,
         };
-        if operations < self.max_operations && in_flight < self.max_bytes {
+        if operations_before < self.max_operations && bytes_before < self.max_bytes {
             return Ok(permit);
         }
         // Hung reads keep their permits. That is no overload, and another replica can serve.
@@ -64,7 +83,7 @@ impl Admission {
     }
 }
 
-/// The error for a limit that is reached.
+/// The error for a limit that is reached. The operation had no effect, so the caller may retry it.
 pub fn overloaded(what: &str) -> Error {
     Error::new(Reason::Overloaded, format!("{what}; retry later"))
         .retry_after(Duration::from_millis(50))

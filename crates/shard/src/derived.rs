@@ -3,6 +3,12 @@
 //! Both are written in the same batch as the item. A shard has neither until it is configured, and
 //! then only what its table's features need. [`upkeep`](super::upkeep) has the commands that use and
 //! trim the change log.
+//!
+//! The change log is the queue between a shard's writes and its global indexes, streams and archives.
+//! This module appends to it whatever its size, because every replica must apply an entry in the same
+//! way. The *backpressure* comes earlier: the leader's node refuses new writes while a global index
+//! can't keep up. A slow reader of a stream or an archive holds up no write of a client, and loses
+//! changes instead.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,6 +1,14 @@
 //! The queues of messages to one peer.
 //!
-//! There is no timer. When the transport can send a frame, it asks for the next one. It gets all
+//! A slow or absent peer must neither block a worker nor use up the node's memory. So each queue is
+//! bounded, and drops a new message that does not fit (*tail drop*). That is safe, because Raft
+//! sends again what a follower has not acknowledged.
+//!
+//! A queue holds 16,384 messages or 32 MiB. For example, if the link stalls, the queue takes 31
+//! appends that each have an entry of 1 MiB. It drops the next one, which its overhead makes too
+//! large. Once the link recovers, each frame carries four of them.
+//!
+//! There is no timer. When the transport can send a frame, it asks for the next one. It gets the
 //! messages that were queued since the last one, from all groups and all turns of the worker. So an
 //! idle connection sends each message at once, and a busy one sends large frames.
 
@@ -25,7 +33,7 @@ use super::overtaking::{FEW_BYTES, Overtaking};
 const QUEUED_MESSAGES: usize = 16_384;
 /// Maximum size of the queued entries, in bytes.
 const QUEUED_BYTES: usize = 32 << 20;
-/// Maximum size of the entries in a frame, in bytes.
+/// A frame ends with the message that takes it to this many bytes.
 const FRAME_BYTES: usize = limits::MAX_MESSAGE_BYTES / 4;
 /// The size of a message without its entries, in bytes.
 const MESSAGE_BYTES: usize = 64;
@@ -35,7 +43,9 @@ const ENTRY_BYTES: usize = 32;
 /// One of the two connections to a peer. [`Overtaking`] chooses between them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Lane {
+    /// Carries all entries, and usually the other messages too.
     Main,
+    /// Carries the other messages while they would wait behind entries.
     Express,
 }
 
@@ -43,31 +53,50 @@ pub(super) enum Lane {
 pub(super) struct Outbox {
     /// An empty frame with the sender and the receiver.
     envelope: PeerFrame,
+    /// Knows the clients' demand, which each frame reports to the peer.
     scheduler: Scheduler,
+    /// Provides the clock.
     runtime: Handle,
+    /// The queues, and what this node knows of both directions of the link.
     state: Mutex<State>,
 }
 
 #[derive(Default)]
 struct State {
+    /// The queue of [`Lane::Main`].
     main: Queue,
+    /// The queue of [`Lane::Express`].
     express: Queue,
+    /// Decides when messages take the express lane.
     overtaking: Overtaking,
-    /// The name of the peer's main stream to this node, and its bytes.
-    incoming: (u32, Arrived),
+    /// The name of the peer's main stream to this node. As in a frame, 0 stands for none.
+    incoming_stream: u32,
+    /// Counts the bytes that have arrived on that stream.
+    incoming_arrived: Arrived,
 }
 
 #[derive(Default)]
 struct Queue {
     /// Counts streams, so that an old one takes no messages from a new one.
     generation: u64,
-    queued: VecDeque<(GroupMessage, usize)>,
+    /// The messages that wait for a frame, the oldest first.
+    queued: VecDeque<Queued>,
+    /// The sum of their sizes.
     bytes: usize,
     /// Whether an empty frame must be sent.
     sign: bool,
     /// The transport has asked this stream for a frame, so it has a connection.
     is_open: bool,
+    /// Wakes the transport, if it waits for a frame.
     waker: Option<Waker>,
+}
+
+/// A message in a queue.
+struct Queued {
+    /// What the peer gets.
+    message: GroupMessage,
+    /// Its estimated size in a frame.
+    bytes: usize,
 }
 
 impl Outbox {
@@ -83,7 +112,8 @@ impl Outbox {
 
     /// Queues messages, and drops those that don't fit.
     pub(super) fn push(&self, messages: impl Iterator<Item = GroupMessage>) {
-        let (mut state, mut lane) = (self.state.lock(), Lane::Main);
+        let mut state = self.state.lock();
+        let mut lane = Lane::Main;
         for message in messages {
             match message.body {
                 Some(Body::Append(_)) => state.main.push(message),
@@ -108,6 +138,7 @@ impl Outbox {
         wake(state);
     }
 
+    /// The lane for a message without entries.
     fn quickest(&self, state: &mut State) -> Lane {
         // Workers have their own threads, and the runtime's time can differ from the machine's.
         let now = || {
@@ -124,15 +155,16 @@ impl Outbox {
     /// Takes note of a frame from the peer. `arrived` counts the bytes of that frame's stream.
     pub(super) fn received(&self, frame: &PeerFrame, arrived: &Arrived) {
         let mut state = self.state.lock();
-        if frame.stream != 0 && frame.stream != state.incoming.0 {
-            state.incoming = (frame.stream, arrived.clone());
+        if frame.stream != 0 && frame.stream != state.incoming_stream {
+            state.incoming_stream = frame.stream;
+            state.incoming_arrived = arrived.clone();
         }
         if frame.received_stream == self.stream_name(state.main.generation) {
             state.overtaking.set_arrived(frame.received_bytes);
         }
     }
 
-    /// It differs from those of the last process, and is never 0.
+    /// The name of a main stream. It differs from those of the last process, and is never 0.
     fn stream_name(&self, generation: u64) -> u32 {
         self.envelope.incarnation.wrapping_add(2 * generation) as u32 | 1
     }
@@ -178,11 +210,12 @@ impl State {
 }
 
 impl Queue {
+    /// Queues a message, or drops it if the queue is full.
     fn push(&mut self, message: GroupMessage) {
         let bytes = message_bytes(&message);
         if self.queued.len() < QUEUED_MESSAGES && self.bytes + bytes <= QUEUED_BYTES {
             self.bytes += bytes;
-            self.queued.push_back((message, bytes));
+            self.queued.push_back(Queued { message, bytes });
         }
     }
 
@@ -194,7 +227,7 @@ impl Queue {
         let mut messages = Vec::with_capacity(self.queued.len());
         let mut frame_bytes = 0;
         while frame_bytes < FRAME_BYTES
-            && let Some((message, bytes)) = self.queued.pop_front()
+            && let Some(Queued { message, bytes }) = self.queued.pop_front()
         {
             self.bytes -= bytes;
             frame_bytes += bytes;
@@ -206,8 +239,11 @@ impl Queue {
 
 /// The frames of one stream. Each is created when the transport asks for it.
 pub(super) struct Frames {
+    /// The source of the messages.
     outbox: Arc<Outbox>,
+    /// The queue that this stream empties.
     lane: Lane,
+    /// The stream ends when its queue has another generation.
     generation: u64,
 }
 
@@ -231,8 +267,8 @@ impl Stream for Frames {
         let mut frame = PeerFrame {
             messages,
             demand: self.outbox.scheduler.demand_for_nodes().0,
-            received_stream: state.incoming.0,
-            received_bytes: state.incoming.1.bytes(),
+            received_stream: state.incoming_stream,
+            received_bytes: state.incoming_arrived.bytes(),
             ..self.outbox.envelope
         };
         if self.lane == Lane::Main {

@@ -1,7 +1,11 @@
 //! Limits the threads that one stream takes for reads from disk.
 //!
 //! The whole process shares a pool of threads that may block. If each read took one, a disk that
-//! hangs would use them up, and stop a router in the same process too.
+//! hangs would use them up, and stop a router in the same process too. So each stream has a
+//! *bulkhead*: it takes at most 32 threads, and its further reads wait in a queue.
+//!
+//! For example, 1,000 reads arrive while the disk hangs. Then 32 of them block a thread each, and
+//! 968 wait without one. When the disk answers again, the same threads run them in their order.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
@@ -28,14 +32,19 @@ pub(super) type Work = Box<dyn FnOnce() + Send>;
 /// The queue needs no limit, because the node's operations in flight have one.
 #[derive(Clone)]
 pub(super) struct Lanes {
+    /// Provides the threads.
     offload: Offload,
+    /// The runtime that owns those threads.
     runtime: Handle,
+    /// Shared by all clones and their threads.
     state: Arc<Mutex<State>>,
 }
 
 #[derive(Default)]
 struct State {
+    /// The work that waits for a thread, the oldest first.
     waiting: VecDeque<Work>,
+    /// The number of threads that this stream has taken.
     threads: usize,
     /// The short reads for the newest thread that has not begun.
     gathering: Weak<Mutex<Option<Vec<Work>>>>,
@@ -95,6 +104,7 @@ impl Lanes {
         rest.for_each(|work| self.run(work));
     }
 
+    /// Gives the work a thread, or queues it if the stream has all of its threads.
     pub(super) fn run(&self, work: Work) {
         {
             let mut state = self.state.lock();
@@ -110,7 +120,9 @@ impl Lanes {
                 guarded(work);
                 let mut state = state.lock();
                 next = state.waiting.pop_front();
-                state.threads -= usize::from(next.is_none());
+                if next.is_none() {
+                    state.threads -= 1;
+                }
             }
         });
     }

@@ -1,8 +1,17 @@
 //! Holds deletions back, so that they push no unread changes out of the shard's change log.
 //!
+//! TTL can delete items faster than a stream's consumer or an archive reads the deletions. A full
+//! change log drops its oldest changes, read or not. So the deletions use *credit-based flow
+//! control*. A *look* finds out how many bytes still fit, and commands use up this *credit*.
+//!
 //! The slowest reader may lack half of the log's share, and one command adds at most an eighth. The
-//! rest is left for clients, and for the error of the estimate. A *look* finds out how many bytes
-//! still fit, and commands use up this *credit*. No reader is looked for while the log is small.
+//! rest is left for clients, and for the error of the estimate. Clients' writes never wait here.
+//!
+//! For example, take a share of 64 MiB, and a slowest reader that lacks 20 MiB. The credit is
+//! 32 − 20 = 12 MiB, and one command may add 8 MiB. The pacer looks again when the credit is used up,
+//! or after 500 ms. While the reader lacks more than 32 MiB, the deletions wait.
+//!
+//! The pacer looks for readers only if the log takes more than half of its share:
 //!
 //! | reader | its position is in |
 //! |---|---|
@@ -27,17 +36,22 @@ use crate::upkeep::stream_reads::Reads;
 
 /// A credit lapses after this time, because clients write too, and readers come.
 const CREDIT_LASTS: Duration = Duration::from_millis(500);
+/// The shortest pause between two looks while a reader is behind.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(20);
+/// The longest such pause.
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 /// A node's reads are lost with its process. Its consumers get this long to read again.
 const RECONNECT_TIME: Duration = Duration::from_secs(15);
 /// So many unread changes are read to estimate the size of all.
 const SAMPLES: u64 = 32;
 
+/// What the deletions may add to the change log before the next look.
 struct Credit {
+    /// The bytes that are left.
     bytes: u64,
-    /// The most for one command.
+    /// The most bytes for one command.
     command_bytes: u64,
+    /// When a look granted it.
     since: Instant,
 }
 
@@ -57,22 +71,27 @@ impl Credit {
 
 /// A reader that lacks too much.
 struct Behind {
+    /// The slowest reader.
     reader: Reader,
     /// The position of the last change.
     last: u64,
+    /// Whether the disk is nearly full, which shortens the wait.
     space_is_short: bool,
 }
 
 /// See the [module](self).
 pub(super) struct Pacer {
+    /// What is left of the last credit.
     credit: Credit,
+    /// Limits the total wait.
     wave: Wave,
-    /// They stay when their replica dies.
+    /// The consumers' recent reads on all replicas. This copy stays if one of those replicas dies.
     reads: Reads,
     /// When this node took over the search.
     taken_over: Instant,
     /// Whether this search has seen the log below half of its share.
     was_small: bool,
+    /// Whether the pacer has stopped waiting for a reader. It logs that only once.
     has_given_up: bool,
 }
 
@@ -108,6 +127,7 @@ impl Pacer {
         admitted as usize
     }
 
+    /// Looks until there is credit. If the wait reaches its limit, the credit is unlimited.
     async fn wait_for_credit(&mut self, search: &Search<'_>) -> Credit {
         let begun = Instant::now();
         loop {
@@ -115,13 +135,16 @@ impl Pacer {
                 Ok(credit) => return credit,
                 Err(behind) => behind,
             };
+            // The pause grows with the wait, so that a long wait costs few looks.
             let pause = (begun.elapsed() / 8).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
-            if !self
+            let may_wait = self
                 .wave
-                .try_wait(pause, behind.last, behind.space_is_short)
-            {
-                if !std::mem::replace(&mut self.has_given_up, true) {
-                    let (shard, reader) = (search.reader.shard(), behind.reader);
+                .try_wait(pause, behind.last, behind.space_is_short);
+            if !may_wait {
+                if !self.has_given_up {
+                    self.has_given_up = true;
+                    let shard = search.reader.shard();
+                    let reader = behind.reader;
                     tracing::warn!(%shard, %reader, "TTL has waited too long for a reader, and goes on");
                 }
                 return Credit::unlimited();
@@ -135,8 +158,10 @@ impl Pacer {
         }
     }
 
+    /// Returns the credit that the slowest reader leaves, or that reader if it leaves none.
     async fn look(&mut self, search: &Search<'_>) -> Result<Credit, Behind> {
-        let (links, shard) = (search.links, search.reader.shard());
+        let links = search.links;
+        let shard = search.reader.shard();
         // In this order, a command that is being applied counts at least once.
         let under_way = search.proposed_bytes.load(Ordering::Relaxed);
         let Some(configured) = search.reader.configured().filter(has_readers) else {
@@ -171,7 +196,8 @@ impl Pacer {
         else {
             return Ok(Credit::unlimited());
         };
-        let (handle, sampled) = (search.reader.clone(), progress.clone());
+        let handle = search.reader.clone();
+        let sampled = progress.clone();
         let measure = move || {
             let items = handle.items()?;
             unread_bytes(&sampled, position, |after| {
@@ -186,8 +212,10 @@ impl Pacer {
         })
     }
 
+    /// The positions of the stream's consumers, as far as the replicas know them.
     async fn consumers(&mut self, search: &Search<'_>, progress: &Progress) -> Vec<Cursor> {
-        let (links, shard) = (search.links, search.reader.shard());
+        let links = search.links;
+        let shard = search.reader.shard();
         let nodes = links.place(shard).unwrap_or_else(|| vec![links.node]);
         let now_millis = links.clock.now().monotonic_millis;
         let answers = join_all(nodes.iter().map(|&node| links.stream_reads(node, shard))).await;

@@ -1,4 +1,16 @@
-//! Limits what the feeders of a node send, so that a slow link or a busy index gets no flood.
+//! Limits what the feeders of a node send, so that they overload neither a link nor an index.
+//!
+//! Feeders share the network and the other nodes with clients' writes. If they sent all that they
+//! have, those writes would wait behind it. Two limits prevent that.
+//!
+//! A *congestion window* limits the bytes in flight to one table on one node. It begins at 512 KiB,
+//! so four commands of 128 KiB run at once. If such a command fills the window and gets its answer
+//! within a second, the window grows by half of the command, 64 KiB. An attempt that takes longer
+//! shrinks the window by as much. The window stays between 512 KiB and 32 MiB.
+//!
+//! A *retry budget* limits the large commands that the feeders repeat for one table. It is a *token
+//! bucket* that holds 2 MiB and gains 128 KiB a second. So the feeders may repeat 16 commands of
+//! 128 KiB at once, and then one a second. A repeat that succeeds returns twice its cost.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,29 +21,37 @@ use model::{NodeId, TableId};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-/// The least and the most bytes under way to one table on one node. A stuck table holds up no other.
-const WINDOW_BYTES: (usize, usize) = (512 << 10, 32 << 20);
+/// The size of a new window, and the least of any.
+const MIN_WINDOW_BYTES: usize = 512 << 10;
+/// The largest size of a window.
+const MAX_WINDOW_BYTES: usize = 32 << 20;
 /// With so many windows, those that are not in use are forgotten.
 const MOST_WINDOWS: usize = 4096;
 /// A slower answer shows a queue, in which clients' writes wait too.
 const QUEUE_TIME: Duration = Duration::from_secs(1);
-/// Repeats that fail may send so many bytes a second to one table, after a burst of so many seconds.
+/// Repeats that fail may send this many bytes a second to one table.
 const REPEAT_BYTES_PER_SECOND: u32 = 128 << 10;
+/// An unused budget saves up that rate for at most this long.
 const REPEAT_BURST: Duration = Duration::from_secs(16);
 
 /// See the [module](self).
 #[derive(Default)]
 pub(crate) struct Limits {
+    /// The window for each node and table. So a stuck table holds up no other.
     windows: Mutex<BTreeMap<(NodeId, TableId), Arc<Window>>>,
-    /// Until when each table's budget for repeats is spent.
+    /// Until when each table's budget for repeats is spent. A table without an entry has all of it.
     spent_until: Mutex<BTreeMap<TableId, Instant>>,
 }
 
+/// A congestion window.
 struct Window {
+    /// Has a permit for each byte that is not in flight.
     free: Semaphore,
+    /// The size of the window.
     bytes: Mutex<usize>,
 }
 
+/// The time in which the budget for repeats gains this many bytes.
 fn cost(bytes: usize) -> Duration {
     Duration::from_secs(bytes as u64) / REPEAT_BYTES_PER_SECOND
 }
@@ -44,8 +64,8 @@ impl Limits {
         }
         Arc::clone(windows.entry(to).or_insert_with(|| {
             Arc::new(Window {
-                free: Semaphore::new(WINDOW_BYTES.0),
-                bytes: Mutex::new(WINDOW_BYTES.0),
+                free: Semaphore::new(MIN_WINDOW_BYTES),
+                bytes: Mutex::new(MIN_WINDOW_BYTES),
             })
         }))
     }
@@ -58,19 +78,23 @@ impl Limits {
         bytes: usize,
         attempt: impl Future<Output = Option<T>>,
     ) -> Option<T> {
-        let (least, most) = WINDOW_BYTES;
-        let (window, bytes) = (self.window(to), bytes.min(least));
+        let window = self.window(to);
+        // A larger command must fit into the smallest window too.
+        let bytes = bytes.min(MIN_WINDOW_BYTES);
         let mut permit = window.free.acquire_many(bytes as u32).await.ok()?;
-        let (begun, was_full) = (Instant::now(), window.free.available_permits() < bytes);
+        let begun = Instant::now();
+        let was_full = window.free.available_permits() < bytes;
         let answer = attempt.await;
         let mut size = window.bytes.lock();
+        let step = bytes / 2;
         if begun.elapsed() > QUEUE_TIME {
-            if let Some(less) = permit.split((bytes / 2).min(*size - least)) {
+            // The window shrinks by permits that this attempt does not return.
+            if let Some(less) = permit.split(step.min(*size - MIN_WINDOW_BYTES)) {
                 *size -= less.num_permits();
                 less.forget();
             }
         } else if was_full && answer.is_some() {
-            let more = (bytes / 2).min(most - *size);
+            let more = step.min(MAX_WINDOW_BYTES - *size);
             *size += more;
             window.free.add_permits(more);
         }
@@ -79,11 +103,14 @@ impl Limits {
 
     /// Takes the bytes of a repeat from the table's budget, unless that is used up.
     pub(super) fn take_repeat(&self, table: TableId, bytes: usize) -> bool {
-        let (mut all, now) = (self.spent_until.lock(), Instant::now());
+        let mut all = self.spent_until.lock();
+        let now = Instant::now();
         all.retain(|_, until| *until > now);
         let until = all.entry(table).or_insert(now);
         let has_room = *until < now + REPEAT_BURST;
-        *until += cost(bytes) * u32::from(has_room);
+        if has_room {
+            *until += cost(bytes);
+        }
         has_room
     }
 
