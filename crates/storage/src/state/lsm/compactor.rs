@@ -13,7 +13,7 @@ use locks::WaitTimeoutResult;
 use super::Shared;
 use super::error::Stop;
 use super::garbage::{Budget, Garbage, MANY_DROPS};
-use super::pacing::Pace;
+use super::pacing::MergePace;
 use super::plan::{Extent, Kind, LEAST_DUE_RUNS, Merge, Plan, Shape};
 use super::version::{Hole, Run, Version};
 use super::writer::Writer;
@@ -119,7 +119,7 @@ impl Shared {
         &self,
         merge: Option<Merge>,
         table_bytes: u64,
-        pace: &Pace<'_>,
+        pace: &MergePace<'_>,
     ) -> Result<(), Stop> {
         merge.map_or(Ok(()), |it| {
             self.install_merge(self.write_merge(it, table_bytes, pace)?)
@@ -145,7 +145,7 @@ impl Compactor {
         drop(writer);
         let removal = is_stopped(shared.remove_hidden())?;
         let rewrite = self.next_rewrite(shared);
-        let rewritten = shared.merge(rewrite.clone(), u64::MAX, &Pace::default());
+        let rewritten = shared.merge(rewrite.clone(), u64::MAX, &MergePace::default());
         match (&rewritten, rewrite.as_ref().map(|it| &it.parts[0])) {
             (Err(Stop::NoRoom), Some((run, at))) => self
                 .garbage
@@ -178,14 +178,14 @@ impl Compactor {
     }
 
     /// The search for garbage goes on while the merge rests.
-    fn pace<'a>(&'a mut self, shared: &'a Shared, allowance: u64) -> Pace<'a> {
+    fn pace<'a>(&'a mut self, shared: &'a Shared, allowance: u64) -> MergePace<'a> {
         let is_awaited = || {
             let writer = shared.writer.lock();
             let is_pressed = writer.debt.leeway() < 0.0 || shared.is_short(&writer);
             drop(writer);
             is_pressed || self.do_scans_suffer(shared) || self.next_rewrite(shared).is_some()
         };
-        Pace::new(shared, allowance, Box::new(is_awaited))
+        MergePace::new(shared, allowance, Box::new(is_awaited))
     }
 
     fn do_scans_suffer(&mut self, shared: &Shared) -> bool {

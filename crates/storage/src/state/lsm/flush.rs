@@ -1,5 +1,13 @@
 //! The thread that writes full memtables to tables, and the sizes of memtables.
 //!
+//! The store has two memtables, so that writers can fill one while this thread flushes the other
+//! (*double buffering*). If writers fill theirs first, they must wait for the flush. That is a
+//! *write stall*: this module sets the sizes, and [`writer`](super::writer) does the waiting.
+//!
+//! For example, a memtable may have 100 MB. Its flush is then due at a random size from 75 to 95 MB.
+//! This thread *seals* it, and writers go on with an empty one. They stop if that reaches 100 MB
+//! before the flush has ended. A flush that does not fit on the disk waits for free space.
+//!
 //! Large memtables make compaction cheap, because each merge then brings much new data. They shrink
 //! while memory is lent, while long scans keep old ones alive, and while disk space is short.
 
@@ -17,14 +25,18 @@ use crate::state::StoreError;
 const SPARE_PART: u64 = 8;
 /// On average, a memtable fills this part of its memory.
 pub(super) const MEAN_PERCENT: u64 = 85;
-/// Upper bounds of what a table needs besides its keys and values: for each of them, and in all.
+/// For each key, a table needs at most this much besides the key and its value.
 const TABLE_BYTES_PER_KEY: u64 = 24;
+/// A table needs at most this much more as a whole.
 const TABLE_BYTES: u64 = 64 << 10;
 
 /// A memtable that takes no more writes.
 pub(super) struct Sealed {
+    /// Its entries.
     pub(super) memtable: Arc<Memtable>,
+    /// The sequence number of its last batch.
     pub(super) last_batch: SeqNo,
+    /// The number of the journal that follows it. The flush makes all earlier journals needless.
     pub(super) next_journal: u64,
 }
 
@@ -38,25 +50,32 @@ impl Shared {
 
     /// Replicas get the same writes. With equal sizes, they would all flush at once (decision 37).
     pub(super) fn size_next_memtable(&self, writer: &mut Writer) {
-        (writer.limit, writer.percent) =
-            (0, rand::random_range(MEAN_PERCENT - 10..=MEAN_PERCENT + 10));
+        writer.limit = 0;
+        writer.percent = rand::random_range(MEAN_PERCENT - 10..=MEAN_PERCENT + 10);
         self.fit_memtable(writer);
     }
 
     /// Adapts the active memtable to the present memory and space. Its limit does not shrink,
     /// because writers would then wait for the flush that makes room.
     pub(super) fn fit_memtable(&self, writer: &mut Writer) {
-        let (bytes, sealed) = (self.memtable_bytes(), self.retired.lock().memtable_bytes());
+        let usual_bytes = self.memtable_bytes();
+        // Sealed memtables keep their memory while scans read them. All memtables together should
+        // stay within the memory of two.
+        let sealed_bytes = self.retired.lock().memtable_bytes();
+        let unused_bytes = (2 * usual_bytes).saturating_sub(sealed_bytes);
+        let bytes = usual_bytes
+            .min(unused_bytes)
+            .max(self.options.least_memtable_bytes);
 
-        let left = bytes.min((2 * bytes).saturating_sub(sealed));
-        let left = left.max(self.options.least_memtable_bytes);
-        writer.debt.fit(
-            self.spare_bytes.load(Relaxed) / bytes.max(1),
-            bytes / 100 * MEAN_PERCENT,
-        );
-        let sizes = (writer.limit.max(left), left / 100 * writer.percent);
-        if sizes != (writer.limit, writer.target) {
-            (writer.limit, writer.target) = sizes;
+        let spare_memtables = self.spare_bytes.load(Relaxed) / usual_bytes.max(1);
+        let run_memory = usual_bytes / 100 * MEAN_PERCENT;
+        writer.debt.fit(spare_memtables, run_memory);
+
+        let limit = writer.limit.max(bytes);
+        let target = bytes / 100 * writer.percent;
+        if limit != writer.limit || target != writer.target {
+            writer.limit = limit;
+            writer.target = target;
             self.changed.notify_all();
         }
     }
@@ -84,12 +103,15 @@ impl Shared {
     /// A flush must not take the space that the journal needs. Returns false if the store is over.
     fn wait_for_space(&self, memtable: &Memtable) -> bool {
         // The memtable counts more for each key, and also counts replaced and dropped values.
-        let (mut needed, mut counted_drops) = (memtable.bytes() + TABLE_BYTES, None);
+        let mut needed = memtable.bytes() + TABLE_BYTES;
+        // The newest drop at the last exact count. Only a newer drop can lower that count.
+        let mut counted_drops = None;
         while (self.free)() < needed && !self.is_over() {
             let drops = Arc::clone(&self.views.version().drops);
-            if counted_drops.replace(drops.last) == Some(drops.last) {
+            if counted_drops == Some(drops.last) {
                 self.postpone_flush();
             } else {
+                counted_drops = Some(drops.last);
                 let live = memtable
                     .newest()
                     .filter(|it| !drops.hides(&it.key, it.seqno));
@@ -103,7 +125,8 @@ impl Shared {
 
     fn postpone_flush(&self) {
         pulse::beat();
-        if !std::mem::replace(&mut self.writer.lock().flush_is_postponed, true) {
+        let was_postponed = std::mem::replace(&mut self.writer.lock().flush_is_postponed, true);
+        if !was_postponed {
             tracing::warn!("a flush does not fit on the disk, and waits for free space");
         }
         self.changed
@@ -123,7 +146,8 @@ impl Shared {
             table_bytes: self.options.most_table_bytes,
             keep_free_bytes: None,
         };
-        let (mut output, mut plain_bytes) = (Output::new(self, settings), 0);
+        let mut output = Output::new(self, settings);
+        let mut plain_bytes = 0;
         for entry in sealed.memtable.newest() {
             output.pace()?;
             if !drops.hides(&entry.key, entry.seqno) {
@@ -144,11 +168,13 @@ impl Shared {
         }
         self.commit(&[], tables, |tree| {
             tree.runs.push(tables.to_vec());
-            (tree.flushed, tree.journal) = (Some(sealed.last_batch), sealed.next_journal);
+            tree.flushed = Some(sealed.last_batch);
+            tree.journal = sealed.next_journal;
         })?;
         self.remove_journals(sealed).map_err(Stop::Failed)?;
         let mut writer = self.writer.lock();
-        (writer.sealed_bytes, writer.flush_is_postponed) = (0, false);
+        writer.sealed_bytes = 0;
+        writer.flush_is_postponed = false;
         self.changed.notify_all();
         Ok(())
     }

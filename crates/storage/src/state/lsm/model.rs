@@ -22,7 +22,7 @@ use super::error::Stop;
 use super::flush::Sealed;
 use super::format::Table;
 use super::merge::Merged;
-use super::pacing::Pace;
+use super::pacing::MergePace;
 use super::plan::Merge;
 use super::tests::{everything, quick_dir, random_bytes, stepped};
 use super::*;
@@ -242,7 +242,7 @@ impl World {
         };
         if let Some(merge) = merge {
             let table_bytes = self.random.random_range(2000..20_000);
-            let write = || shared.write_merge(merge, table_bytes, &Pace::default());
+            let write = || shared.write_merge(merge, table_bytes, &MergePace::default());
             self.merge = self.despite_refusals(shared, write);
         }
     }

@@ -1,5 +1,21 @@
-//! Lets the ranges of a merge rest while they are ahead of the writers, and tells the
-//! [debt](super::debt) their speed.
+//! Spreads a merge over time, so that clients pay for it evenly.
+//!
+//! A merge at full speed takes the disk and the processor from clients. Replicas get the same
+//! writes and merge at about the same time, so a majority would be slow at once. But a merge only
+//! has to end before the next one is due. So it rests while it is ahead of the writers. The usual
+//! name is *compaction pacing*, or compaction throttling. It delays merges, and never a write.
+//!
+//! For example, the [debt](super::debt) gives a merge an *allowance* of 2,000 MB: the merge should
+//! end before writers have added that much to memtables. With a quarter of its work done, the merge
+//! is ahead if writers have added less than 500 MB. It then rests for 14 ms after each step of 2 ms.
+//! Once they have added 500 MB, it works without rests until it is ahead again.
+//!
+//! A merge is [divided](super::division) into ranges of keys, each with a thread. All ranges share
+//! one [`MergePace`], which says whether a range may rest. Each range has a [`RangePacer`], which
+//! times its steps, sleeps, and reports the speed to the debt.
+//!
+//! A merge does not rest while writers are idle, while other work waits for it, or after a bulk
+//! writer has come.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -12,133 +28,186 @@ use super::division::Range;
 
 /// A step has this much [work](super::newest::Newest::work), which takes about two milliseconds.
 const STEP_WORK: u64 = 384;
-/// A rest lasts so many times its step, which bounds the time of a merge.
+/// A rest lasts this many times as long as its step. So a merge takes at most eight times as long
+/// as it would without rests.
 const REST_PER_STEP: u32 = 7;
+/// No rest is longer, even after a slow step.
 const LONGEST_REST: Duration = Duration::from_millis(50);
 /// A longer step says nothing about the speed, because the disk or the process has hung.
 const LONGEST_STEP: Duration = Duration::from_secs(1);
-/// A range reports after this much work. It rests only after its first report, so small merges don't.
+/// A range reports its speed whenever it has worked this long. It rests only after its first
+/// report, so small merges never rest.
 const REPORT_EVERY: Duration = Duration::from_millis(50);
-/// A merge does not rest if nothing was written for this long.
+/// Writers count as idle if they have added nothing for this long.
 const IDLE: Duration = Duration::from_millis(250);
-/// How often a paced merge looks for other work.
+/// How often a paced merge asks whether other work waits for it.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// Says whether other work waits for the merge.
-type Look<'a> = Box<dyn FnMut() -> bool + Send + 'a>;
+type IsAwaited<'a> = Box<dyn FnMut() -> bool + Send + 'a>;
 
-/// What the ranges of a merge share. By default they never rest.
+/// The regular search for other work that waits for the merge. It is too slow for each step.
+struct Look<'a> {
+    /// When the next search is due.
+    due: Instant,
+    /// Does the search.
+    is_awaited: IsAwaited<'a>,
+}
+
+/// Decides whether the ranges of one merge may rest. With the default, they never rest.
 #[derive(Default)]
-pub(super) struct Pace<'a> {
-    /// [`Shared::added_bytes`] at the start, and how many more may come until the end.
-    start: u64,
+pub(super) struct MergePace<'a> {
+    /// [`Shared::added_bytes`] at the start of the merge.
+    added_at_start: u64,
+    /// How many bytes writers may add until the merge ends. With 0, the merge is never ahead.
     allowance: AtomicU64,
-    look: Mutex<Option<(Instant, Look<'a>)>>,
+    /// `None` for a merge that is not paced.
+    look: Mutex<Option<Look<'a>>>,
     /// How long a range has rested, on average.
     rests: Mutex<Duration>,
 }
 
-impl<'a> Pace<'a> {
-    pub(super) fn new(shared: &Shared, allowance: u64, is_awaited: Look<'a>) -> Self {
+impl<'a> MergePace<'a> {
+    pub(super) fn new(shared: &Shared, allowance: u64, is_awaited: IsAwaited<'a>) -> Self {
         Self {
-            start: shared.added_bytes.load(Relaxed),
+            added_at_start: shared.added_bytes.load(Relaxed),
             allowance: allowance.into(),
-            look: Mutex::new(Some((Instant::now(), is_awaited))),
+            look: Mutex::new(Some(Look {
+                due: Instant::now(),
+                is_awaited,
+            })),
             rests: Mutex::default(),
         }
     }
 
+    /// How long a range has rested, on average.
     pub(super) fn into_rests(self) -> Duration {
         self.rests.into_inner()
     }
 
-    /// Whether a range that has done this share of its work may rest.
-    pub(super) fn may_rest(&self, shared: &Shared, done: f64) -> bool {
-        let added = shared.added_bytes.load(Relaxed) - self.start;
-        let is_awaited =
-            shared.has_waiting_work.load(Relaxed) || shared.has_bulk_writer.load(Relaxed);
-        if is_awaited || added as f64 >= done * self.allowance.load(Relaxed) as f64 {
+    /// Whether a range may rest that has done this share of its work, from 0 to 1.
+    pub(super) fn may_rest(&self, shared: &Shared, done_share: f64) -> bool {
+        let added_bytes = shared.added_bytes.load(Relaxed) - self.added_at_start;
+        if shared.has_waiting_work.load(Relaxed) || shared.has_bulk_writer.load(Relaxed) {
             return false;
         }
-        if let Some(Some((due, is_awaited))) = self.look.try_lock().as_deref_mut()
-            && *due <= Instant::now()
+        let allowed_bytes = done_share * self.allowance.load(Relaxed) as f64;
+        if added_bytes as f64 >= allowed_bytes {
+            return false;
+        }
+        // If the lock is taken, another range is searching, and this one need not wait for it.
+        if let Some(Some(look)) = self.look.try_lock().as_deref_mut()
+            && look.due <= Instant::now()
         {
-            if is_awaited() {
+            if (look.is_awaited)() {
+                // This ends the rests of all ranges for the remainder of the merge.
                 self.allowance.store(0, Relaxed);
                 return false;
             }
-            *due = Instant::now() + LOOK_EVERY;
+            look.due = Instant::now() + LOOK_EVERY;
         }
         true
     }
 }
 
-/// Paces one range.
-pub(super) struct Pacer<'a, 'b> {
+/// Cuts the work on one range of a merge into steps. After each step, it may report and rest.
+pub(super) struct RangePacer<'a, 'b> {
+    /// The store.
     shared: &'a Shared,
-    pace: &'a Pace<'b>,
+    /// What this range shares with the other ranges of its merge.
+    pace: &'a MergePace<'b>,
+    /// The range, which knows how many of its bytes lie before a key.
     range: &'a Range,
-    /// So many ranges run at once.
+    /// The number of ranges that run at once.
     ranges: u32,
-    /// When the step began, and its work so far.
-    begun: Instant,
-    work: u64,
-    /// The bytes at the last report, and the time of the steps since.
-    reported: u64,
-    worked: Duration,
-    /// The latest [`Shared::added_bytes`], and when they were first seen.
-    added: (u64, Instant),
+    /// When the present step began.
+    step_begun: Instant,
+    /// The work of the present step so far.
+    step_work: u64,
+    /// How many of the range's bytes were done at the last report.
+    reported_bytes: u64,
+    /// The time of all steps since the last report.
+    unreported_time: Duration,
+    /// [`Shared::added_bytes`] after the last step.
+    seen_added_bytes: u64,
+    /// When this range first saw that value. If that was long ago, writers are idle.
+    seen_added_at: Instant,
 }
 
-impl<'a, 'b> Pacer<'a, 'b> {
+impl<'a, 'b> RangePacer<'a, 'b> {
     pub(super) fn new(
         shared: &'a Shared,
-        pace: &'a Pace<'b>,
+        pace: &'a MergePace<'b>,
         range: &'a Range,
         ranges: usize,
     ) -> Self {
-        let begun = Instant::now();
+        let now = Instant::now();
         Self {
             shared,
             pace,
             range,
             ranges: ranges as u32,
-            begun,
-            work: 0,
-            reported: 0,
-            worked: Duration::ZERO,
-            added: (pace.start, begun),
+            step_begun: now,
+            step_work: 0,
+            reported_bytes: 0,
+            unreported_time: Duration::ZERO,
+            seen_added_bytes: pace.added_at_start,
+            seen_added_at: now,
         }
     }
 
-    /// Call it for each key.
+    /// Counts the work for one key. Call it for each key. It may sleep at the end of a step.
     pub(super) fn pass(&mut self, key: &[u8], work: u64) {
-        self.work += work;
-        if self.work < STEP_WORK {
+        self.step_work += work;
+        if self.step_work < STEP_WORK {
             return;
         }
-        let (shared, done) = (self.shared, self.range.bytes_before(key));
-        let step = self.begun.elapsed().min(LONGEST_STEP);
-        self.worked += step;
-        if self.worked >= REPORT_EVERY && done > self.reported {
-            let bytes = done - std::mem::replace(&mut self.reported, done);
-            let time = std::mem::take(&mut self.worked) / self.ranges;
-            shared.writer.lock().debt.note_work(bytes, time);
+        let done_bytes = self.range.bytes_before(key);
+        let step_time = self.step_begun.elapsed().min(LONGEST_STEP);
+        self.unreported_time += step_time;
+        if self.unreported_time >= REPORT_EVERY && done_bytes > self.reported_bytes {
+            self.report_speed(done_bytes);
         }
-        let added = shared.added_bytes.load(Relaxed);
-        if added != self.added.0 {
-            self.added = (added, Instant::now());
-        }
-        if self.reported > 0
-            && self.added.1.elapsed() < IDLE
-            && self
-                .pace
-                .may_rest(shared, done as f64 / self.range.bytes() as f64)
-        {
-            let rest = (step * REST_PER_STEP).min(LONGEST_REST);
+        self.watch_writers();
+        if self.should_rest(done_bytes) {
+            let rest = (step_time * REST_PER_STEP).min(LONGEST_REST);
             std::thread::sleep(rest);
             *self.pace.rests.lock() += rest / self.ranges;
         }
-        (self.begun, self.work) = (Instant::now(), 0);
+        self.step_begun = Instant::now();
+        self.step_work = 0;
+    }
+
+    /// Tells the debt what the range has read since its last report, and how long that took.
+    fn report_speed(&mut self, done_bytes: u64) {
+        let bytes = done_bytes - self.reported_bytes;
+        // The ranges work at the same time. Each reports only its part of that time, so that the
+        // debt gets the speed of the whole merge.
+        let time = self.unreported_time / self.ranges;
+        self.reported_bytes = done_bytes;
+        self.unreported_time = Duration::ZERO;
+        self.shared.writer.lock().debt.note_work(bytes, time);
+    }
+
+    /// Notes the time if writers have added something since the last step.
+    fn watch_writers(&mut self) {
+        let added_bytes = self.shared.added_bytes.load(Relaxed);
+        if added_bytes != self.seen_added_bytes {
+            self.seen_added_bytes = added_bytes;
+            self.seen_added_at = Instant::now();
+        }
+    }
+
+    fn should_rest(&self, done_bytes: u64) -> bool {
+        let has_reported = self.reported_bytes > 0;
+        if !has_reported {
+            return false;
+        }
+        let are_writers_idle = self.seen_added_at.elapsed() >= IDLE;
+        if are_writers_idle {
+            return false;
+        }
+        let done_share = done_bytes as f64 / self.range.bytes() as f64;
+        self.pace.may_rest(self.shared, done_share)
     }
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::compactor::Compactor;
-use super::pacing::Pace;
+use super::pacing::MergePace;
 use super::{LsmOptions, LsmStore};
 use crate::state::{Batch, StateStore as _, StoreError};
 
@@ -43,7 +43,7 @@ impl Trial {
         let shared = &self.0.shared;
         let plan = Compactor::default().plan(shared);
         let merged =
-            stint::long_work(|| shared.merge(plan.merge, plan.table_bytes, &Pace::default()));
+            stint::long_work(|| shared.merge(plan.merge, plan.table_bytes, &MergePace::default()));
         merged.map_err(|stop| StoreError::Failed(format!("{stop:?}")))?;
         Ok(self.0.activity().compacted_bytes)
     }

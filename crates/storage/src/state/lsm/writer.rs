@@ -1,6 +1,28 @@
-//! Writes batches to the journal and, by way of [`pending`](super::pending), to the memtable. Holds
-//! writers back as the [debt](super::debt) demands, and while one memtable is full and the other one
-//! is not flushed yet.
+//! Writes batches, and makes writers wait while flushes or merges are behind.
+//!
+//! A batch goes to the journal and, by way of [`pending`](super::pending), to the memtable. That is
+//! much quicker than the flushes and merges that follow. Without a bound, memtables would fill the
+//! memory and runs would fill the disk. So [`Shared::admit`] delays a batch in three cases, which
+//! are called *write stalls*. It never refuses a batch for these reasons.
+//!
+//! | case | the batch waits until |
+//! |---|---|
+//! | The active memtable is full, and the one before it is not flushed yet. | that flush ends |
+//! | The [debt](super::debt) limits the rate of writes. | the earlier batches are paid for |
+//! | The first level has [`MOST_RUNS`] runs. | a merge has removed some |
+//!
+//! The limit on the rate works like a *token bucket*, but keeps a time instead of tokens. For
+//! example, the limit is 40 MB a second. A batch of 4 MB passes at once, and costs 100 ms: it is
+//! *paid for* 100 ms from now. Writers may be 50 ms ahead ([`BURST`]), so the next batch waits for
+//! 50 ms.
+//!
+//! The time of these waits adds up in [`Activity::stalled`]. A waiting applier is *backpressure*:
+//! the log entries behind it pile up, until the data node refuses new writes.
+//!
+//! A *bulk writer*, such as a snapshot or the copy for a split, can wait longer than a client. It
+//! calls [`Shared::wait_before_bulk`] first, which slows it earlier than the other writers.
+//!
+//! [`removal`](super::removal) calls [`Shared::append`] directly, so removing a range never stalls.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -25,8 +47,9 @@ const BURST: Duration = Duration::from_millis(50);
 /// A writer that is further ahead waits at least this long.
 const SHORTEST_WAIT: Duration = Duration::from_millis(2);
 
-/// One of so many deleted keys is a sample, and the writer keeps at most so many.
+/// One of this many deleted keys becomes a sample.
 const SAMPLE_EVERY: u64 = 16;
+/// The writer keeps at most this many samples.
 const MOST_SAMPLES: usize = 1024;
 
 /// What an operation takes in a memtable besides its key and value: a node of the skip list, and
@@ -38,32 +61,39 @@ pub(super) const SYNC_BYTES: u64 = 1 << 20;
 /// The state that writers and the background threads share. Its lock is held while a batch is
 /// written.
 pub(super) struct Writer {
+    /// The journal of the active memtable.
     pub(super) journal: Journal,
+    /// What the journal has got since its last sync began.
     pub(super) unsynced_bytes: u64,
     /// The memory of the active memtable, as if it had all operations of its journal.
     pub(super) bytes: u64,
-    /// At this size it is flushed. Writers wait at `limit`.
+    /// At this size, the active memtable is due for its flush.
     pub(super) target: u64,
+    /// At this size, the active memtable is full. See [`Self::must_stop`].
     pub(super) limit: u64,
-    /// The part of its memory that it may fill.
+    /// The percentage of its memory that the active memtable may fill. `target` follows from it.
     pub(super) percent: u64,
-    /// The memory of the memtable that is being flushed.
+    /// The memory of the memtable that is being flushed. 0 if there is none.
     pub(super) sealed_bytes: u64,
-    /// When the active memtable began, and how many items and ranges it removes.
+    /// When the active memtable began.
     pub(super) begun: Instant,
+    /// How many items and ranges the active memtable removes.
     pub(super) removals: u64,
     /// Samples of removed keys, which lead the surveys to the garbage.
     pub(super) removed: Vec<Bytes>,
     /// Counts the changes of the list.
     pub(super) lists: u64,
+    /// How far merges are behind.
     pub(super) debt: Debt,
     /// Whether a flush waits for free space.
     pub(super) flush_is_postponed: bool,
-    /// When the earlier batches have been paid for at the limited rate, and those of bulk writers.
+    /// When all earlier batches will be paid for at the limited rate.
     paid_at: Instant,
+    /// When the earlier batches of bulk writers will be paid for at their own, lower rate.
     bulk_paid_at: Instant,
     /// Where the next slice of pending operations begins.
     cursor: Bytes,
+    /// The counts for metrics.
     pub(super) activity: Activity,
 }
 
@@ -104,21 +134,50 @@ impl Writer {
 
     /// Has the active memtable flushed as soon as it has a batch.
     pub(super) fn end_memtable(&mut self) {
-        (self.target, self.percent) = (0, 0);
+        self.target = 0;
+        self.percent = 0;
     }
 
-    /// Whether writers that can wait should.
+    /// Whether the journal is due for a sync in the background.
+    fn needs_sync(&self) -> bool {
+        self.unsynced_bytes >= SYNC_BYTES
+    }
+
+    /// Whether all writers must wait until a flush or a merge has ended.
+    fn must_stop(&self) -> bool {
+        // If no flush runs, the memtable is about to be sealed. That takes two syncs, for which
+        // writers need not wait.
+        let grace = if self.sealed_bytes == 0 {
+            self.limit / 2
+        } else {
+            0
+        };
+        let is_memtable_full = self.bytes >= self.limit + grace;
+        is_memtable_full || self.debt.runs >= MOST_RUNS
+    }
+
+    /// Whether flushes or merges are so far behind that bulk writers should wait.
     pub(super) fn is_behind(&self) -> bool {
-        self.debt.is_high() || self.sealed_bytes > 0 && self.bytes > self.limit / 2
+        let is_flush_behind = self.sealed_bytes > 0 && self.is_half_full();
+        self.debt.is_high() || is_flush_behind
     }
 
+    /// Whether writers will soon have to stop, because a merge or a flush does not fit on the disk.
+    /// The data node then acts as on a full disk.
     pub(super) fn is_starved(&self) -> bool {
-        self.debt.is_postponed && self.debt.runs >= STARVED_RUNS
-            || self.flush_is_postponed && self.bytes > self.limit / 2
+        let is_merge_starved = self.debt.is_postponed && self.debt.runs >= STARVED_RUNS;
+        let is_flush_starved = self.flush_is_postponed && self.is_half_full();
+        is_merge_starved || is_flush_starved
+    }
+
+    /// Whether the active memtable has more than half of its limit.
+    fn is_half_full(&self) -> bool {
+        self.bytes > self.limit / 2
     }
 }
 
 impl Shared {
+    /// Writes the batches as one, after waiting for any write stall.
     pub(super) fn write(&self, batches: Vec<Batch>) -> Result<(), StoreError> {
         if batches.iter().all(Batch::is_empty) {
             return self.failure.check();
@@ -130,18 +189,23 @@ impl Shared {
         self.append(&mut writer, &[], batches)
     }
 
+    /// Delays a bulk writer before it writes this many bytes. The delay is at most the time that
+    /// they take at [`LEAST_RATE`], so the writer always makes progress.
     pub(super) fn wait_before_bulk(&self, bytes: usize) {
         self.has_bulk_writer.store(true, Relaxed);
         let time_at = |rate: f64| Duration::from_secs_f64(bytes as f64 / rate);
-        let (mut writer, now) = (self.writer.lock(), Instant::now());
-        let latest = now + time_at(LEAST_RATE.into());
+        let mut writer = self.writer.lock();
+        let now = Instant::now();
+        let deadline = now + time_at(LEAST_RATE.into());
         if let Some(rate) = writer.debt.bulk_rate() {
-            let turn = writer.bulk_paid_at.clamp(now, latest);
-            writer.bulk_paid_at = writer.bulk_paid_at.max(turn + time_at(rate));
-            MutexGuard::unlocked(&mut writer, || std::thread::sleep(turn - now));
+            // Bulk writers share one rate. This one reserves its time before it sleeps, so that
+            // the next one starts after it.
+            let start = writer.bulk_paid_at.clamp(now, deadline);
+            writer.bulk_paid_at = writer.bulk_paid_at.max(start + time_at(rate));
+            MutexGuard::unlocked(&mut writer, || std::thread::sleep(start - now));
         }
         self.changed
-            .wait_while_until(&mut writer, |it| it.is_behind(), latest);
+            .wait_while_until(&mut writer, |it| it.is_behind(), deadline);
     }
 
     /// Writes drops, and batches that they don't hide, under one sequence number.
@@ -153,8 +217,10 @@ impl Shared {
     ) -> Result<(), StoreError> {
         self.failure.check()?;
         let bytes: u64 = batches.iter().map(|it| it.bytes() as u64).sum();
-        let (mut cached, is_cold) = (Vec::new(), batches.iter().all(|it| it.is_cold));
-        let was_calling = (writer.is_due(), writer.unsynced_bytes >= SYNC_BYTES);
+        let mut cached = Vec::new();
+        let is_cold = batches.iter().all(|it| it.is_cold);
+        let was_due = writer.is_due();
+        let needed_sync = writer.needs_sync();
         let seqno = self.views.next();
         let journaled = writer.journal.append(seqno, drops, &batches);
         let journaled = journaled.map_err(|e| self.fail(StoreError::io("write", e)))?;
@@ -190,7 +256,8 @@ impl Shared {
         writer.unsynced_bytes += journaled;
         writer.activity.received_bytes += bytes;
         writer.activity.journaled_bytes += journaled;
-        if was_calling != (writer.is_due(), writer.unsynced_bytes >= SYNC_BYTES) {
+        // Only a change wakes the threads that flush and sync, so most batches wake no thread.
+        if writer.is_due() != was_due || writer.needs_sync() != needed_sync {
             self.changed.notify_all();
         }
         Ok(())
@@ -219,39 +286,40 @@ impl Shared {
         }
     }
 
-    /// Waits until batches that take this much of the memtable may be written.
+    /// Waits until batches that take this much of the memtable may be written. See the
+    /// [module](self).
     fn admit(&self, bytes: u64) -> Result<MutexGuard<'_, Writer>, StoreError> {
         let mut writer = self.writer.lock();
+        // Tells the watchdog that this thread waits on purpose, from the first wait until the end.
         let mut held_back = None;
         loop {
             self.failure.check()?;
-            // Sealing the memtable takes two syncs, for which writers need not wait.
-            let grace = if writer.sealed_bytes == 0 {
-                writer.limit / 2
-            } else {
-                0
-            };
-            let is_full = writer.bytes >= writer.limit + grace || writer.debt.runs >= MOST_RUNS;
+            let must_stop = writer.must_stop();
             let rate = writer.debt.rate();
-            if !is_full && rate.is_none() {
+            if !must_stop && rate.is_none() {
                 return Ok(writer);
             }
             let now = Instant::now();
+            // By how much the writers are further ahead of their rate than `BURST` allows.
             let ahead = writer.paid_at.saturating_duration_since(now + BURST);
-            if let Some(rate) = rate.filter(|_| !is_full && ahead.is_zero()) {
+            let may_pass = !must_stop && ahead.is_zero();
+            if may_pass && let Some(rate) = rate {
+                // This batch passes whatever its size. The next one waits for its cost.
                 let cost = Duration::from_secs_f64(bytes as f64 / rate);
                 writer.paid_at = writer.paid_at.max(now) + cost;
                 return Ok(writer);
             }
-            // The time limit covers a failure that is noted without the lock.
-            let until = if is_full {
-                now + super::LOOK_EVERY
+            let longest_wait = if must_stop {
+                // A flush or a merge wakes this thread when it ends. The time limit covers a
+                // failure that is noted without the lock.
+                super::LOOK_EVERY
             } else {
-                now + ahead.clamp(SHORTEST_WAIT, pulse::IDLE_BEAT)
+                // The upper bound lets the watchdog see regular progress.
+                ahead.clamp(SHORTEST_WAIT, pulse::IDLE_BEAT)
             };
             held_back.get_or_insert_with(|| pulse::busy(pulse::Work::HeldBack));
             pulse::beat();
-            self.changed.wait_until(&mut writer, until);
+            self.changed.wait_until(&mut writer, now + longest_wait);
             writer.activity.stalled += now.elapsed();
         }
     }
@@ -274,17 +342,17 @@ impl Shared {
         let _one_by_one = self.syncing.lock();
         let mut writer = self.writer.lock();
         let file = self.write_out(&mut writer)?;
-        (next.is_held, next.last_batch) = (true, writer.journal.last_batch);
+        next.is_held = true;
+        next.last_batch = writer.journal.last_batch;
         writer.journal = next;
         writer.sealed_bytes = std::mem::take(&mut writer.bytes);
-        (writer.begun, writer.removals) = (Instant::now(), 0);
+        writer.begun = Instant::now();
+        writer.removals = 0;
         if !mutant!(FlushMissesPending) {
             self.move_all_pending();
         }
-        let (memtable, last_batch) = (
-            Arc::clone(&self.views.version().active),
-            self.views.next() - 1,
-        );
+        let memtable = Arc::clone(&self.views.version().active);
+        let last_batch = self.views.next() - 1;
         self.views.change(None, |it| {
             it.sealed = Some(std::mem::replace(&mut it.active, empty));
         });

@@ -85,7 +85,9 @@ fn a_merge_that_is_stopped_leaves_no_files_and_begins_again() {
     let merge = Compactor::default().plan(&store.shared).merge;
     disk.leave(KEPT + MIB);
     assert!(matches!(
-        store.shared.merge(merge.clone(), MIB, &Pace::default()),
+        store
+            .shared
+            .merge(merge.clone(), MIB, &MergePace::default()),
         Err(Stop::NoRoom)
     ));
     store.settle();
@@ -96,7 +98,7 @@ fn a_merge_that_is_stopped_leaves_no_files_and_begins_again() {
     store.drop_ranges(&[vec![0]..vec![KEYS / 4 * 3]]).unwrap();
     store.set_spare_space(0);
     assert!(matches!(
-        store.shared.merge(merge, MIB, &Pace::default()),
+        store.shared.merge(merge, MIB, &MergePace::default()),
         Err(Stop::Interrupted)
     ));
     store.settle();

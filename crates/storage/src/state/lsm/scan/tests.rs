@@ -5,7 +5,7 @@ use std::ops::Bound::{self, Included, Unbounded};
 use model::{Key, Partition, ShardId};
 use tempfile::TempDir;
 
-use super::super::pacing::Pace;
+use super::super::pacing::MergePace;
 use super::*;
 use crate::keys::Ordered;
 use crate::state::lsm::plan::{Kind, Merge};
@@ -37,7 +37,7 @@ fn prepare(ordered: &Ordered, sort: &Bytes) -> (LsmStore, TempDir) {
         };
         let merged = store
             .shared
-            .write_merge(merge, u64::MAX, &Pace::default())
+            .write_merge(merge, u64::MAX, &MergePace::default())
             .unwrap();
         store.shared.install_merge(merged).unwrap();
     }
