@@ -1,11 +1,23 @@
 //! The jobs that wait for the applier, and the choice of the next ones.
 //!
-//! Each shard has a queue, so its jobs keep their order. The applier takes them in *rounds* of
-//! about a millisecond of work. A *weight* estimates that work, in bytes.
+//! One applier serves many shards. With a single queue, a shard under a bulk load would delay the
+//! writes of all others (*head-of-line blocking*). So each shard has its own queue, which keeps its
+//! jobs in order, and the shards take turns. This is *fair queueing* by round robin, with priority
+//! for shards that have little work. It only orders jobs, and never refuses one.
 //!
-//! If everything fits into one round, it runs together. Otherwise the *light* shards get a round,
-//! and then the others get one. Within each kind, shards take turns. So a light shard waits for
-//! one heavy round at most, and no shard starves. An entry is atomic: a large one is never cut.
+//! A *weight* estimates a job's work, in bytes. The applier takes jobs in *rounds* of 192 KiB, which
+//! is about a millisecond of work. A shard is *light* while its jobs weigh at most 12 KiB.
+//!
+//! For example, shard A has 1,000 puts of 1 KiB waiting, and then shard B gets one. Each put weighs
+//! 1.5 KiB, so A is heavy and B is light. The next turn applies B's put, and then 128 of A's. So B
+//! does not wait for A's 1,000 puts, which take eight turns.
+//!
+//! If all jobs fit into one round, they run together. Otherwise a *turn* has two rounds: the light
+//! shards get the first, and the heavy shards get the second. Within each kind, the shard that has
+//! waited longest goes first. So no shard starves, and a light shard waits for at most one heavy
+//! round, unless the light shards overfill their own round.
+//!
+//! A round may end between two entries of a job. An entry is atomic, so a large one is never cut.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -28,21 +40,27 @@ pub(super) type Round = Vec<VecDeque<ApplyJob>>;
 /// See the [module](self).
 #[derive(Default)]
 pub(super) struct Backlog {
+    /// The queue of each shard that has jobs. No queue is empty.
     queues: HashMap<ShardId, Queue>,
     /// The shards that have a queue. The first has waited longest for its turn.
     order: VecDeque<ShardId>,
+    /// The weight of all queues.
     weight: usize,
 }
 
+/// The jobs of one shard.
 #[derive(Default)]
 struct Queue {
+    /// The oldest is first.
     jobs: VecDeque<ApplyJob>,
+    /// The sum of their weights.
     weight: usize,
 }
 
 impl Backlog {
     pub(super) fn add(&mut self, job: ApplyJob) {
-        let (shard, weight) = (job.shard(), weight(&job));
+        let shard = job.shard();
+        let weight = weight(&job);
         let queue = self.queues.entry(shard).or_default();
         if queue.jobs.is_empty() {
             self.order.push_back(shard);
@@ -66,12 +84,16 @@ impl Backlog {
             return [self.take(|_| true), Round::new()];
         }
         let light = self.take(|weight| weight <= LIGHT);
-        [light, self.take(|weight| weight > LIGHT)]
+        let heavy = self.take(|weight| weight > LIGHT);
+        [light, heavy]
     }
 
     /// Takes a round from the shards whose weights are chosen.
     fn take(&mut self, is_chosen: impl Fn(usize) -> bool) -> Round {
-        let (mut round, mut taken, mut at) = (Round::new(), 0, 0);
+        let mut round = Round::new();
+        let mut taken = 0;
+        // The position in `order`. The shards before it were not chosen, and keep their places.
+        let mut at = 0;
         while taken < ROUND
             && let Some(&shard) = self.order.get(at)
         {
@@ -87,6 +109,7 @@ impl Backlog {
             if queue.jobs.is_empty() {
                 self.queues.remove(&shard);
             } else {
+                // The shard has had its turn, so its other jobs wait behind all other shards.
                 self.order.push_back(shard);
             }
         }
@@ -101,7 +124,8 @@ impl Queue {
         if self.weight <= enough {
             return std::mem::take(self).jobs;
         }
-        let (mut jobs, mut taken) = (VecDeque::new(), 0);
+        let mut jobs = VecDeque::new();
+        let mut taken = 0;
         while taken < enough
             && let Some(mut job) = self.jobs.pop_front()
         {
@@ -116,7 +140,7 @@ impl Queue {
     }
 }
 
-/// The weights of a job's parts add up to its own.
+/// Estimates a job's work. If [`split_off`] divides the job, the weights of the parts add up to this.
 fn weight(job: &ApplyJob) -> usize {
     match job {
         ApplyJob::Entries { entries, .. } => entries.iter().map(entry_weight).sum(),
@@ -155,6 +179,7 @@ fn split_off(job: &mut ApplyJob, enough: usize) -> Option<ApplyJob> {
         } => {
             let count = count_until(entries.iter().map(entry_weight), enough)?;
             let next = entries.get(count)?.index;
+            // Each reply stays with its entry.
             let answered = replies.partition_point(|(index, _)| *index < next);
             Some(ApplyJob::Entries {
                 shard: *shard,
@@ -179,7 +204,7 @@ fn split_off(job: &mut ApplyJob, enough: usize) -> Option<ApplyJob> {
     }
 }
 
-/// How many of the first weights are enough. `None` if that leaves no rest.
+/// How many of the first weights it takes to reach `enough`. `None` if it takes all, or more.
 fn count_until(mut weights: impl Iterator<Item = usize>, enough: usize) -> Option<usize> {
     let mut sum = 0;
     weights.position(|weight| {

@@ -1,8 +1,17 @@
-//! Decides when the disk limits a node's speed.
+//! Decides when the disk limits a node's speed, so that operators learn the cause of slow requests.
 //!
-//! A disk that is only slow is no limit, and neither is one that is only busy: the log syncs
-//! without a pause under any steady load. So each sign needs both, and must last. The result is a
-//! notice for operators. It does not change the node's health, but slow syncs keep merges undivided.
+//! This is *saturation* detection. A busy disk alone proves nothing, because the log syncs without a
+//! pause under any steady load. Neither does a slow disk that has little to do. So the *sign* of a
+//! limit needs both, and it must last. A limit also ends later than its sign (*hysteresis*), so
+//! that the notice does not come and go.
+//!
+//! Once a second, the node judges the *period* of the last ten seconds. For example, the store
+//! begins to stall writes for 400 ms of each second. After 5 seconds, the stalls fill 20 % of the
+//! period, which is the sign of [`Limit::Compaction`]. After 19 seconds, 15 periods in a row have
+//! had the sign, and the limit begins. It ends after 30 periods in a row without the sign.
+//!
+//! The result is a notice for operators. It delays and refuses no request, and does not change the
+//! node's health. It has one other effect: during [`Limit::Syncs`], a merge uses only one thread.
 
 use std::time::Duration;
 
@@ -66,20 +75,25 @@ impl Limit {
         }
     }
 
+    /// Whether the period has the sign of this limit.
     fn shows_in(self, period: &Period) -> bool {
+        // Whether `time` is at least this percentage of the period.
         let fills = |time: Duration, percent: u32| {
             !period.length.is_zero() && time >= period.length * percent / 100
         };
         match self {
             Self::Compaction => fills(period.stalled, STALLED_PERCENT),
             Self::Reads => {
-                fills(period.lookup_time, 100 * WAITING_LOOKUPS)
-                    && period.disk_reads() * DISK_READ_PART >= period.all_lookups()
+                // The times of concurrent look-ups add up, so four of them fill 400 % of the period.
+                let many_wait = fills(period.lookup_time, 100 * WAITING_LOOKUPS);
+                let wait_for_disk = period.disk_reads() * DISK_READ_PART >= period.all_lookups();
+                many_wait && wait_for_disk
             }
             Self::Syncs => {
-                fills(period.sync_time, SYNCING_PERCENT)
-                    && period.sync_time.as_millis()
-                        >= SLOW_SYNC.as_millis() * u128::from(period.syncs)
+                let is_busy = fills(period.sync_time, SYNCING_PERCENT);
+                let millis_if_slow = SLOW_SYNC.as_millis() * u128::from(period.syncs);
+                let is_slow = period.sync_time.as_millis() >= millis_if_slow;
+                is_busy && is_slow
             }
         }
     }
@@ -87,10 +101,15 @@ impl Limit {
 
 /// Which limits hold at present.
 #[derive(Debug, Default)]
-pub(super) struct Verdict([State; Limit::ALL.len()]);
+pub(super) struct Verdict {
+    /// The state of each limit, in the order of [`Limit::ALL`].
+    states: [State; Limit::ALL.len()],
+}
 
+/// The hysteresis of one limit.
 #[derive(Debug, Default)]
 struct State {
+    /// Whether the node reports the limit.
     holds: bool,
     /// The number of periods in a row that have contradicted `holds`.
     against: usize,
@@ -100,17 +119,29 @@ impl Verdict {
     /// Takes the newest period, and returns the limits that hold.
     pub(super) fn observe(&mut self, period: &Period) -> Vec<Limit> {
         let mut limits = Vec::new();
-        for (limit, state) in Limit::ALL.into_iter().zip(&mut self.0) {
-            let agrees = limit.shows_in(period) == state.holds;
-            state.against = if agrees { 0 } else { state.against + 1 };
-            if state.against >= if state.holds { END_AFTER } else { BEGIN_AFTER } {
-                (state.holds, state.against) = (!state.holds, 0);
-            }
+        for (limit, state) in Limit::ALL.into_iter().zip(&mut self.states) {
+            state.observe(limit.shows_in(period));
             if state.holds {
                 limits.push(limit);
             }
         }
         limits
+    }
+}
+
+impl State {
+    /// Counts one more period. The limit begins or ends after enough contrary periods in a row.
+    fn observe(&mut self, has_sign: bool) {
+        if has_sign == self.holds {
+            self.against = 0;
+            return;
+        }
+        self.against += 1;
+        let needed = if self.holds { END_AFTER } else { BEGIN_AFTER };
+        if self.against >= needed {
+            self.holds = has_sign;
+            self.against = 0;
+        }
     }
 }
 

@@ -1,5 +1,20 @@
 //! Watches the free space on the node's disk, and reduces the node's work if space is low.
 //!
+//! A node can't recover from a completely full disk by deleting items, because deletions need space
+//! too. The log uses new segments until it is compacted, and the state store writes new tables
+//! before it can remove old ones. So the node stops growing while it still has room to shrink. It
+//! gives up its work in steps, at limits that are usually called *disk watermarks*.
+//!
+//! For example, a server has a disk of 100 GiB, log segments of 64 MiB, and no `--min-free-space`:
+//!
+//! * Below 20 GiB of free space, it takes no more replicas.
+//! * Below 5 GiB, it refuses puts, and still serves deletions.
+//! * Below 8 MiB, it serves only reads.
+//! * It accepts puts again at 5.625 GiB, an eighth above their limit. This *hysteresis* keeps the
+//!   node from changing back and forth.
+//!
+//! These are all the steps:
+//!
 //! | free space | the node |
 //! |---|---|
 //! | less than [`Limits::replicas`] | takes no replicas from other nodes |
@@ -10,11 +25,11 @@
 //! | less than [`Limits::reserve`] at its start | deletes the *reserve*, a file that only holds space, so that it can start. It creates the file again once there is enough space |
 //! | less than the log needs to [shrink](super::reclaimer) | also deletes the reserve, if the log then frees much more |
 //!
-//! The state store's compaction leaves a segment's worth of space free. If it has lacked space for
-//! long, the store is *starved*, and the node acts as on a full disk.
+//! The state store's compaction leaves a segment's worth of space free. If a merge or a flush has
+//! lacked space for so long that writers must soon stop, the store is *starved*. The node then acts
+//! as on a full disk.
 //!
-//! Between the two limits is the space that deletions need. The log uses new segments until it is
-//! compacted, and the state store writes new tables before it can remove old ones. All sizes depend
+//! The space between [`Limits::growth`] and [`Limits::entries`] is for deletions. All sizes depend
 //! on the log's segment size, which is smaller on a small disk.
 
 use std::collections::BTreeMap;
@@ -40,7 +55,7 @@ use crate::options::Options;
 use crate::quarantine::Quarantine;
 use crate::replica_readers::ReplicaReaders;
 use crate::runtime::Workers;
-use crate::upkeep::stalls::Check;
+use crate::stalls::Check;
 use crate::worker::{Input, MOST_DEFAULT_BYTES, Room};
 
 /// Time between two checks. A fast disk writes a few tens of MB in that time.
@@ -62,11 +77,13 @@ const CHANGE_LOG_PART: u64 = 4;
 /// While space is short, the state store's journals and their flush take up to this many bytes.
 /// Streams leave room for that, but for no more than they may use by default.
 const JOURNAL_BYTES: u64 = 64 << 20;
-/// In a shortage, streams may take this fraction of the space that is left for deletions, within
-/// these bounds. The least is for the writes that are in flight when the disk fills.
+/// In a shortage, streams may take this fraction of the space that is left for deletions.
 const ALLOWANCE_PART: u64 = 8;
-const ALLOWANCE_BYTES: (u64, u64) = (256 << 10, 16 << 20);
-/// Space for deletions between the two limits, in segments.
+/// They may always take this much, for the writes that are in flight when the disk fills.
+const LEAST_ALLOWANCE_BYTES: u64 = 256 << 10;
+/// They may never take more than this.
+const MOST_ALLOWANCE_BYTES: u64 = 16 << 20;
+/// [`Limits::growth`] is at least this many segments, so that deletions have space.
 const SEGMENTS_TO_DELETE: u64 = 4;
 /// No entries are accepted if less than this fraction of a segment is free.
 const SEGMENT_TO_ENTRIES: u64 = 8;
@@ -91,6 +108,7 @@ pub(super) struct Limits {
     growth: u64,
     /// Below this, no entries are accepted.
     entries: u64,
+    /// The size of the reserve. With less free space, a starting node deletes the reserve.
     reserve: u64,
 }
 
@@ -106,11 +124,14 @@ impl Limits {
         let usual = (total / USUAL_PART).min(most_usual);
         let least = SEGMENTS_TO_DELETE * segment_bytes;
         let growth = min_free.unwrap_or(usual).max(least);
+        let replicas = match min_free {
+            Some(min_free) => min_free.saturating_mul(2),
+            None => 4 * usual,
+        };
+        let journal_bytes = JOURNAL_BYTES.min(total / CHANGE_LOG_PART);
         Self {
-            replicas: min_free
-                .map_or(4 * usual, |own| own.saturating_mul(2))
-                .max(least),
-            streams: growth.saturating_add(JOURNAL_BYTES.min(total / CHANGE_LOG_PART)),
+            replicas: replicas.max(least),
+            streams: growth.saturating_add(journal_bytes),
             growth,
             entries: segment_bytes / SEGMENT_TO_ENTRIES,
             reserve: segment_bytes,
@@ -134,14 +155,17 @@ impl Limits {
 
     /// By how many bytes the streams may grow before they shrink.
     fn stream_allowance(&self, free: u64) -> u64 {
-        let (least, most) = ALLOWANCE_BYTES;
-        (free.saturating_sub(self.entries) / ALLOWANCE_PART).clamp(least, most)
+        let left_for_deletions = free.saturating_sub(self.entries);
+        (left_for_deletions / ALLOWANCE_PART).clamp(LEAST_ALLOWANCE_BYTES, MOST_ALLOWANCE_BYTES)
     }
 
     /// Determines what there is space for. A refused kind of operation is allowed again when the
     /// free space exceeds its limit by an eighth, to avoid frequent changes.
     fn room(&self, free: u64, before: Room) -> Room {
-        let enough = |limit: u64, before: bool| free >= limit + if before { 0 } else { limit / 8 };
+        let enough = |limit: u64, was_allowed: bool| {
+            let margin = if was_allowed { 0 } else { limit / 8 };
+            free >= limit + margin
+        };
         Room {
             growth: enough(self.growth, before.growth),
             entries: enough(self.entries, before.entries),
@@ -154,7 +178,8 @@ impl Limits {
 pub(super) fn prepare(mut options: Options) -> io::Result<(Options, Limits)> {
     let dir = &options.data_dir;
     let Space { total, free } = options.storage.space(dir)?;
-    let (log, tuning) = (&mut options.log, &mut options.tuning);
+    let log = &mut options.log;
+    let tuning = &mut options.tuning;
     log.segment_bytes = log.segment_bytes.min(total / SEGMENT_PART);
     tuning.log_budget_bytes = tuning.log_budget_bytes.min(total / LOG_PART);
     tuning.group_log_bytes = tuning.group_log_bytes.min(total / SEGMENT_PART);
@@ -184,6 +209,7 @@ pub(super) fn prepare(mut options: Options) -> io::Result<(Options, Limits)> {
     Ok((options, limits))
 }
 
+/// Deletes the reserve, if it exists.
 fn use_reserve(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
     match disk.remove(&dir.join(RESERVE)) {
         Ok(()) => {
@@ -195,18 +221,36 @@ fn use_reserve(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
     }
 }
 
+/// What one check has found.
+struct Reading {
+    /// The size of the disk, and its free space.
+    space: Space,
+    /// Whether the state store is starved. See the [module](self).
+    is_starved: bool,
+}
+
 /// Checks the disk regularly. See the [module](self).
 #[derive(Clone)]
 pub(super) struct Watcher {
+    /// Measures the disk, and holds the reserve.
     pub(super) storage: Arc<dyn Storage>,
+    /// Learns how much space it may use, and says whether it is starved.
     pub(super) store: Arc<dyn StateStore>,
+    /// Knows the present size of a segment.
     pub(super) log: LogReader,
+    /// The data directory.
     pub(super) dir: PathBuf,
+    /// The limits for this disk.
     pub(super) limits: Limits,
+    /// Runs the calls that may wait for the disk.
     pub(super) offload: Offload,
+    /// They refuse the writes and entries for which there is no room.
     pub(super) workers: Workers,
+    /// Knows which replicas are behind, and collects the node's problems.
     pub(super) readers: ReplicaReaders,
+    /// These replicas are not reported as behind.
     pub(super) quarantined: Arc<Quarantine>,
+    /// Publishes the node's problems.
     pub(super) health: watch::Sender<Health>,
     /// What the workers were last told.
     pub(super) room: Arc<Mutex<Room>>,
@@ -222,10 +266,13 @@ impl Watcher {
     pub(super) async fn run(self) -> Infallible {
         let mut behind = BTreeMap::new();
         loop {
-            let (storage, dir, limits) = (self.storage.clone(), self.dir.clone(), self.limits);
+            let storage = self.storage.clone();
+            let dir = self.dir.clone();
+            let limits = self.limits;
             let store = self.store.clone();
             let has_reserve = self.has_reserve.clone();
-            let (log, budget) = (self.log.clone(), self.workers.log_budget.clone());
+            let log = self.log.clone();
+            let budget = self.workers.log_budget.clone();
             let looked = self.offload.run(move || {
                 let space = storage.space(&dir)?;
                 store.set_spare_space(space.free.saturating_sub(limits.streams));
@@ -237,26 +284,12 @@ impl Watcher {
                 if has_room && !has_reserve.load(Ordering::Relaxed) {
                     has_reserve.store(reserve(&*storage.disk(), &dir, limits), Ordering::Relaxed);
                 }
-                io::Result::Ok((space, store.is_starved()))
+                let is_starved = store.is_starved();
+                io::Result::Ok(Reading { space, is_starved })
             });
             // If the free space is unknown, assume that there is enough.
-            if let Ok(Ok((Space { total, free }, is_starved))) = looked.await {
-                self.disk.send_replace(Some(internal::Disk {
-                    size_bytes: total,
-                    free_bytes: free,
-                    room_bytes: free.saturating_sub(limits.replicas),
-                }));
-                let board = self.readers.board();
-                board.stalls.step(Check::Space);
-                let (allowance, is_short) = (limits.stream_allowance(free), free < limits.streams);
-                board.stream_allowance.store(allowance, Ordering::Relaxed);
-                board.space_is_short.store(is_short, Ordering::Relaxed);
-                let room = *self.room.lock();
-                let now = self.limits.room(if is_starved { 0 } else { free }, room);
-                if now != room {
-                    self.tell(free, now);
-                    *self.room.lock() = now;
-                }
+            if let Ok(Ok(reading)) = looked.await {
+                self.follow(&reading);
             }
             behind = self.count_behind(&behind);
             self.report();
@@ -264,11 +297,38 @@ impl Watcher {
         }
     }
 
+    /// Passes the result of a check on to the controller, the background work and the workers.
+    fn follow(&self, reading: &Reading) {
+        let Space { total, free } = reading.space;
+        self.disk.send_replace(Some(internal::Disk {
+            size_bytes: total,
+            free_bytes: free,
+            room_bytes: free.saturating_sub(self.limits.replicas),
+        }));
+
+        let board = self.readers.board();
+        board.stalls.step(Check::Space);
+        let allowance = self.limits.stream_allowance(free);
+        let is_short = free < self.limits.streams;
+        board.stream_allowance.store(allowance, Ordering::Relaxed);
+        board.space_is_short.store(is_short, Ordering::Relaxed);
+
+        // A starved store can't take more writes, however much space is free.
+        let usable = if reading.is_starved { 0 } else { free };
+        let old_room = *self.room.lock();
+        let new_room = self.limits.room(usable, old_room);
+        if new_room != old_room {
+            self.tell(free, new_room);
+            *self.room.lock() = new_room;
+        }
+    }
+
     /// Whether the free space was below any of the limits at the last check.
     pub(super) fn is_limited(&self) -> bool {
         let limits = self.limits;
+        let highest_limit = limits.replicas.max(limits.streams);
         let free = self.disk.borrow().as_ref().map(|it| it.free_bytes);
-        free.is_some_and(|it| it < limits.replicas.max(limits.streams) || limits.ends_catch_up(it))
+        free.is_some_and(|it| it < highest_limit || limits.ends_catch_up(it))
     }
 
     /// Deletes the reserve if [that is worthwhile](Limits::lends_reserve). Returns whether it did.
@@ -276,7 +336,8 @@ impl Watcher {
         if !self.limits.lends_reserve(missing, surplus) {
             return false;
         }
-        let (disk, dir) = (self.storage.disk(), self.dir.clone());
+        let disk = self.storage.disk();
+        let dir = self.dir.clone();
         let has_reserve = self.has_reserve.clone();
         let removed = self.offload.run(move || {
             disk.remove(&dir.join(RESERVE))?;
@@ -314,6 +375,7 @@ impl Watcher {
         });
     }
 
+    /// Tells the operator and the workers what there is room for.
     fn tell(&self, free: u64, room: Room) {
         let free = free >> 20;
         let limit = self.limits.growth >> 20;
