@@ -11,6 +11,6 @@ mod send;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use pace::Pace;
+pub(crate) use pace::SnapshotPace;
 pub use receive::Receiver;
 pub use send::Sender;

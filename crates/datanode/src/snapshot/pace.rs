@@ -1,7 +1,12 @@
 //! Lets one side of a snapshot, or an urgent check, give way to clients for a part of its time.
 //!
-//! The leader keeps a limited amount of log for the follower. A snapshot that always waited for its
-//! turn could be outrun by the clients to whom it gives way, and would have to begin again.
+//! A snapshot competes with clients for the processor, so it asks the scheduler for a slice before
+//! each chunk. But the leader keeps only a limited amount of log for the follower. If the snapshot
+//! always waited, the clients could outrun it, and it would have to begin again.
+//!
+//! So the snapshot has a low priority with *starvation protection*: its waits take at most a quarter
+//! of its time. Beyond that, a chunk proceeds without a slice. For example, a snapshot that needs
+//! 30 s of work ends after about 40 s, even if the scheduler never grants a slice.
 
 use std::time::Duration;
 
@@ -10,7 +15,7 @@ use tokio::time::{Instant, timeout};
 
 /// The waits take at most one of this many parts of the transfer's time.
 const PARTS: u32 = 4;
-/// The longest single wait. The other side must see progress.
+/// The longest single wait, because the other side must see progress.
 const LONGEST_WAIT: Duration = Duration::from_secs(1);
 /// Below this rate, a snapshot has large chunks even beside light clients. On a full machine each
 /// chunk waits for a core, however small it is.
@@ -19,12 +24,14 @@ const LEAST_BYTES_PER_SECOND: u64 = 8 << 20;
 const LARGE_CHUNK_BYTES: usize = 256 << 10;
 
 /// See the [module](self).
-pub(crate) struct Pace {
+pub(crate) struct SnapshotPace {
+    /// When the transfer began.
     begun: Instant,
+    /// For how long it has waited for slices, in total.
     waited: Duration,
 }
 
-impl Pace {
+impl SnapshotPace {
     pub(crate) fn new() -> Self {
         Self {
             begun: Instant::now(),
@@ -32,23 +39,27 @@ impl Pace {
         }
     }
 
-    /// Waits before a chunk. After `None` the chunk goes on without a slice.
+    /// Waits for a slice before a chunk. After `None`, the chunk proceeds without one.
     pub(crate) async fn slice(&mut self, scheduler: &Scheduler) -> Option<Slice> {
         self.wait(scheduler.background(Priority::Repair)).await
     }
 
     /// The size of the next chunk, after so many bytes were `sent`.
     pub(super) fn chunk_bytes(&self, scheduler: &Scheduler, sent: u64, most: usize) -> usize {
-        if sent / LEAST_BYTES_PER_SECOND < self.begun.elapsed().as_secs() {
+        let seconds_at_minimum_rate = sent / LEAST_BYTES_PER_SECOND;
+        let is_slow = seconds_at_minimum_rate < self.begun.elapsed().as_secs();
+        if is_slow {
             most.min(LARGE_CHUNK_BYTES)
         } else {
             scheduler.slice_bytes(most)
         }
     }
 
+    /// Waits for `turn` while the transfer has waiting time left.
     async fn wait<T>(&mut self, turn: impl Future<Output = T>) -> Option<T> {
         let asked = Instant::now();
-        let left = ((asked - self.begun) / PARTS).checked_sub(self.waited)?;
+        let allowed = (asked - self.begun) / PARTS;
+        let left = allowed.checked_sub(self.waited)?;
         let turn = timeout(left.min(LONGEST_WAIT), turn).await;
         self.waited += asked.elapsed();
         turn.ok()
@@ -61,7 +72,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_snapshot_that_never_gets_a_slice_takes_a_third_longer() {
-        let mut pace = Pace::new();
+        let mut pace = SnapshotPace::new();
         for _ in 0..300 {
             pace.wait(std::future::pending::<()>()).await;
             tokio::time::advance(Duration::from_millis(10)).await;
@@ -72,7 +83,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn beside_light_clients_only_a_slow_snapshot_has_large_chunks() {
-        let (pace, scheduler) = (Pace::new(), Scheduler::default());
+        let (pace, scheduler) = (SnapshotPace::new(), Scheduler::default());
         tokio::time::advance(Duration::from_secs(10)).await;
         scheduler.hear_router(environment::Demand(u64::MAX));
         tokio::time::sleep(Duration::from_millis(1)).await;

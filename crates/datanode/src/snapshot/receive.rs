@@ -18,7 +18,7 @@ use storage::state::StateStore;
 use tokio::sync::oneshot;
 use tonic::Status;
 
-use super::pace::Pace;
+use super::pace::SnapshotPace;
 use crate::failure::Failed;
 use crate::runtime::Workers;
 use crate::tasks::{FirstSnapshot, Tasks};
@@ -206,7 +206,7 @@ impl Receiver {
             .blocking(move || SnapshotSink::begin(store, header, first_generation))
             .await?
             .map_err(|error| self.refused(&error))?;
-        let mut pace = Pace::new();
+        let mut pace = SnapshotPace::new();
         while let Some(frame) = frames.next().await.transpose()? {
             let Some(Kind::Chunk(chunk)) = frame.kind else {
                 return Err(Status::invalid_argument(

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use watchdog::tasks::surviving;
 
-use super::pace::Pace;
+use super::pace::SnapshotPace;
 use crate::metrics::SnapshotCounters;
 use crate::peers::Peers;
 use crate::runtime::Workers;
@@ -176,7 +176,7 @@ impl Sender {
             index_term: header.term(),
             header: header.encode(),
         };
-        let mut pace = Pace::new();
+        let mut pace = SnapshotPace::new();
         let (mut sent, mut looked, mut kind) = (0, 0, Kind::Start(start));
         loop {
             let patience = if mutant!(SnapshotWaitsForEver) {
