@@ -1,16 +1,38 @@
 //! Shares a busy router or data node between clients and background work.
 //!
-//! | part | decides |
-//! |---|---|
-//! | `queues` | which request of a client runs next |
-//! | `departures` | the same in a queue whose clients are leaving |
-//! | `slices` | when the next step of background work runs |
-//! | `policy` | how much of both may be under way |
-//! | `demand` | what processes tell each other about their clients |
+//! A server that starts every request at once gets slow for all clients. They time out and retry,
+//! which adds more load. The scheduler prevents that by *admission control*: a request needs a
+//! [`Turn`] to run, and waits in a queue until it gets one. The scheduler refuses a request that
+//! waits too long, which is *load shedding*. A step of background work needs a [`Slice`] in the
+//! same way.
 //!
-//! These are state machines without I/O. [`Scheduler`] gives them the time, and wakes those who
-//! wait. Its task ticks only while there are clients. A tick that comes late shows that the machine
-//! is full.
+//! For example, a router with two cores begins with room for 80 small writes. If a client sends
+//! 1,000 at once, about 900 of them wait. They start as earlier ones end, and the room grows while
+//! the machine keeps up. A write that has no turn after 5 s is refused. Another client's single
+//! write starts at once, because it has its own queue.
+//!
+//! | part | decides | usual name |
+//! |---|---|---|
+//! | `queues` | which request of a client runs next | fair queueing |
+//! | `departures` | the same in a queue whose clients are leaving | adaptive LIFO |
+//! | `slices` | when the next step of background work runs | pacing |
+//! | `policy` | how much of both may be under way | adaptive concurrency limit |
+//! | `demand` | what processes tell each other about their clients | backpressure |
+//!
+//! These parts are state machines without I/O. [`Scheduler`] gives them the time, and wakes the
+//! tasks that wait. Its own task *ticks* every 5 or 100 ms, but only while there are clients or
+//! waiting steps. A tick that comes late shows that the machine is *full*: tasks wait for a core.
+//!
+//! The scheduler sheds a waiting request in these cases:
+//!
+//! | the request | is refused |
+//! |---|---|
+//! | any | after [`Limits::patience`], or after three quarters of the time to its deadline |
+//! | its client closes the connection when it has waited over 50 ms | at once |
+//! | its client closes the connection earlier, and may still listen | after 500 ms, or at once if other clients are leaving |
+//! | it is a retry, and other clients are leaving | after 200 ms |
+//!
+//! The last three cases spare a request that has had a turn, such as a batch that is partly done.
 
 mod applicant;
 mod demand;
@@ -35,9 +57,10 @@ pub use self::applicant::Applicant;
 pub use self::demand::Demand;
 pub use self::policy::Limits;
 use self::policy::{Observed, Policy};
-use self::queues::Ticket;
 pub use self::queues::{Cost, Flow, Lane};
+use self::queues::{Released, Ticket};
 pub use self::slices::Priority;
+use self::slices::Step;
 use crate::Offload;
 
 /// A longer delay of a tick means that the machine is full. Timers alone cause up to 2 ms.
@@ -55,6 +78,7 @@ const INPUT_CHECK: Duration = Duration::from_millis(1);
 
 /// A request or a step in a queue.
 trait Waiter {
+    /// Whether its task has stopped waiting.
     fn has_left(&self) -> bool;
 
     /// Whether its request has had a turn.
@@ -71,8 +95,11 @@ trait Waiter {
     fn begin(&self) {}
 }
 
+/// A request, or a part of a batch, that waits in a queue.
 struct Request {
+    /// Wakes the waiting task with its turn.
     turn: oneshot::Sender<Turn>,
+    /// Whether any part of the request has had a turn. All parts share this flag.
     has_begun: Arc<AtomicBool>,
 }
 
@@ -87,7 +114,8 @@ impl Waiter for Request {
 
     fn batch(&self) -> Option<usize> {
         // The applicant has one reference, and each waiting part has one.
-        (Arc::strong_count(&self.has_begun) > 2).then(|| Arc::as_ptr(&self.has_begun).addr())
+        let has_several_parts = Arc::strong_count(&self.has_begun) > 2;
+        has_several_parts.then(|| Arc::as_ptr(&self.has_begun).addr())
     }
 
     fn begin(&self) {
@@ -97,9 +125,13 @@ impl Waiter for Request {
 
 /// A wait for a turn. A server of gRPC drops it if the client leaves.
 struct Stay<'a> {
+    /// The scheduler that has the queue.
     shared: &'a Shared,
+    /// The queue in which the request waits.
     flow: Flow,
+    /// The period in which the request has joined the queue.
     joined: u64,
+    /// Whether the client has given up. It is true at first, so that a dropped wait counts.
     is_departure: bool,
 }
 
@@ -162,20 +194,29 @@ type State = Policy<Request, oneshot::Sender<Slice>>;
 #[derive(Clone)]
 pub struct Scheduler(Arc<Shared>);
 
+/// What all clones of a [`Scheduler`] share. The atomics spare most callers the lock.
 struct Shared {
+    /// The sizes for this machine.
     limits: Limits,
+    /// The queues and their limits.
     state: Mutex<State>,
+    /// One permit for each core. A long computation takes one.
     lanes: Semaphore,
+    /// Whether the task that ticks is running.
     is_ticking: AtomicBool,
-    /// What was heard since the last tick.
+    /// The [`Demand`] that routers have reported since the last tick.
     of_routers: AtomicU64,
+    /// The [`Demand`] that data nodes have reported since the last tick.
     of_nodes: AtomicU64,
     /// The answers from full nodes since the last tick, minus all other answers.
     full_answers: AtomicI64,
+    /// Whether a caller has reported a delay since the last tick.
     was_delayed: AtomicBool,
-    /// What is told until the next tick.
+    /// The [`Demand`] to report to data nodes until the next tick.
     for_nodes: AtomicU64,
+    /// The [`Demand`] to report to routers until the next tick.
     for_routers: AtomicU64,
+    /// The number of waits that have ended without a turn.
     refused: AtomicU64,
 }
 
@@ -192,17 +233,23 @@ pub struct Counts {
 
 /// The right to execute a request. Dropping it lets the next ones in.
 pub struct Turn {
+    /// Gets the ticket back when the turn is dropped.
     scheduler: Scheduler,
+    /// What the request counts for in the queues.
     ticket: Ticket,
     /// The period in which it has joined a queue, if it has waited.
     joined: Option<u64>,
+    /// True from [`Self::start`] until [`Self::end`].
     is_running: bool,
 }
 
 /// The right to do a step of background work. Drop it when the step is done.
 pub struct Slice {
+    /// Learns of the end of the step when the slice is dropped.
     scheduler: Scheduler,
+    /// Identifies the step among those that run.
     number: u64,
+    /// The size that the scheduler advises for the step.
     bytes: usize,
 }
 
@@ -247,25 +294,32 @@ impl Scheduler {
         place: u64,
         deadline: Instant,
     ) -> Option<Turn> {
-        let (sender, turn) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         let waiter = Request {
             turn: sender,
             has_begun: Arc::clone(applicant.has_begun()),
         };
+        let joined = self.change(|state| state.queues.join(flow, cost, place, waiter));
         let stay = Stay {
             shared: &self.0,
             flow,
-            joined: self.change(|state| state.queues.join(flow, cost, place, waiter)),
+            joined,
             is_departure: true,
         };
         let now = Instant::now();
-        let patience = deadline.saturating_duration_since(now) * 3 / 4;
-        let turn = timeout_at(now + patience.min(self.0.limits.patience), turn);
-        let (mut turn, is_departure) = tokio::select! {
+        // The request needs the last quarter of its time to run.
+        let spare_time = deadline.saturating_duration_since(now) * 3 / 4;
+        let patience = spare_time.min(self.0.limits.patience);
+        let granted = timeout_at(now + patience, receiver);
+        let mut is_departure = false;
+        let mut turn = tokio::select! {
             biased;
-            turn = turn => (turn.ok().and_then(Result::ok), false),
-            has_given_up = stay.abandoned(applicant, now) => (None, has_given_up),
-            () = stay.hopeless(applicant, now) => (None, false),
+            turn = granted => turn.ok().and_then(Result::ok),
+            has_given_up = stay.abandoned(applicant, now) => {
+                is_departure = has_given_up;
+                None
+            }
+            () = stay.hopeless(applicant, now) => None,
         };
         if let Some(turn) = &mut turn {
             turn.joined = Some(stay.joined);
@@ -296,7 +350,12 @@ impl Scheduler {
     /// caller's own task stands still.
     pub async fn compute<T>(&self, work: impl FnOnce() -> T) -> T {
         let _lane = timeout(LANE_PATIENCE, self.0.lanes.acquire()).await;
-        let (result, waited) = Offload::compute(|| (work(), stint::waited()));
+        let mut waited = Duration::ZERO;
+        let result = Offload::compute(|| {
+            let result = work();
+            waited = stint::waited();
+            result
+        });
         // Ticks are on time beside work that yields, although no core is free.
         if waited > LATE {
             self.note_delay();
@@ -353,7 +412,9 @@ impl Scheduler {
 
     fn hear(&self, heard: &AtomicU64, demand: Demand) {
         if demand.has_clients() {
-            if demand.0 & !heard.load(Relaxed) != 0 {
+            // Most messages repeat what is known. A load spares the cores a contended write.
+            let new_bits = demand.0 & !heard.load(Relaxed);
+            if new_bits != 0 {
                 heard.fetch_or(demand.0, Relaxed);
             }
             self.keep_ticking();
@@ -370,7 +431,7 @@ impl Scheduler {
         }
     }
 
-    /// Changes the state, and wakes all who may go on.
+    /// Changes the state, and wakes the requests and steps that may run.
     fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
         let mut state = self.0.state.lock();
         let result = change(&mut state);
@@ -386,7 +447,7 @@ impl Scheduler {
         let slices = state.slices.release(Instant::now());
         let bytes = state.slice_bytes();
         self.wake_requests(state);
-        for (waiter, number) in slices {
+        for Step { waiter, number } in slices {
             let scheduler = self.clone();
             let _ = waiter.send(Slice {
                 scheduler,
@@ -400,11 +461,12 @@ impl Scheduler {
         let turns = state.queues.release();
         // A turn whose waiter has just left is dropped, which needs the lock.
         drop(state);
-        for (waiter, ticket) in turns {
+        for Released { waiter, ticket } in turns {
             let _ = waiter.turn.send(self.turn_for(ticket));
         }
     }
 
+    /// Starts the task that ticks, unless it is running.
     fn keep_ticking(&self) {
         if !self.0.is_ticking.load(Relaxed)
             && Handle::try_current().is_ok()
@@ -415,16 +477,21 @@ impl Scheduler {
         }
     }
 
+    /// Adapts the limits at each tick, until the scheduler is idle.
     async fn tick(self) {
-        let (shared, mut due) = (&*self.0, Instant::now());
+        let shared = &*self.0;
+        let mut due = Instant::now();
         loop {
             let now = Instant::now();
+            let of_routers = Demand(shared.of_routers.swap(0, Relaxed));
+            let of_nodes = Demand(shared.of_nodes.swap(0, Relaxed));
+            let is_late = now > due + LATE;
+            let was_delayed = shared.was_delayed.swap(false, Relaxed);
+            let are_nodes_full = shared.full_answers.swap(0, Relaxed) > 0;
             let observed = Observed {
-                of_routers: Demand(shared.of_routers.swap(0, Relaxed)),
-                of_nodes: Demand(shared.of_nodes.swap(0, Relaxed)),
-                is_full: (now > due + LATE)
-                    | shared.was_delayed.swap(false, Relaxed)
-                    | (shared.full_answers.swap(0, Relaxed) > 0),
+                of_routers,
+                of_nodes,
+                is_full: is_late || was_delayed || are_nodes_full,
             };
             {
                 let mut state = shared.state.lock();

@@ -1,7 +1,13 @@
 //! What processes tell each other about their clients.
 //!
-//! A flood must make room for a light client of another router, and so must the background work of
-//! a follower. So each operation, answer and frame of Raft carries one number.
+//! A router sees only its own clients, but all routers share the data nodes. A flood must make room
+//! for a light client of another router, and so must the background work of a follower. So each
+//! operation, answer and frame of Raft carries one number, the [`Demand`]. It also provides
+//! *backpressure*: a full node says so in its answers, and routers narrow their windows.
+//!
+//! For example, router A has a light client, and sends 6: the bits `CLIENTS` (2) and `LIGHT` (4). A
+//! full data node adds `FULL` (1), and sets these three bits in its answers to router B. Router B
+//! has a flood, and halves its window at each tick, down to one wave.
 
 use std::ops::BitOr;
 
@@ -13,16 +19,20 @@ pub struct Demand(pub u64);
 const FIRST_FLOOD: u64 = 3;
 
 impl Demand {
+    /// There are no clients.
     pub(super) const NONE: Self = Self(0);
     /// The sender's machine is full. This bit is never passed on.
     pub(super) const FULL: Self = Self(1);
+    /// Some clients are active.
     pub(super) const CLIENTS: Self = Self(2);
     /// Some clients cause little work.
     pub(super) const LIGHT: Self = Self(4);
 
     /// All routers choose the same bit for a flood, so they see whether it is the only one.
     pub(super) fn flood(hash: u64) -> Self {
-        Self(1 << (FIRST_FLOOD + hash % (64 - FIRST_FLOOD)))
+        let flood_bits = 64 - FIRST_FLOOD;
+        let bit = FIRST_FLOOD + hash % flood_bits;
+        Self(1 << bit)
     }
 
     pub(super) fn is_full(self) -> bool {
@@ -38,6 +48,7 @@ impl Demand {
         self.0 & Self::LIGHT.0 != 0
     }
 
+    /// The number of floods. Two that have the same bit count as one.
     pub(super) fn floods(self) -> u32 {
         (self.0 >> FIRST_FLOOD).count_ones()
     }
@@ -46,6 +57,7 @@ impl Demand {
         self | other == self
     }
 
+    /// The part that a process passes on: all but [`Self::FULL`].
     pub(super) fn of_clients(self) -> Self {
         Self(self.0 & !Self::FULL.0)
     }

@@ -1,17 +1,39 @@
 //! Fair queues for the requests of clients.
 //!
-//! The cost under way is limited by a *window*, so that the queues behind these stay short. When it
-//! has room, the flow that has got the least sends a *wave* (start-time fair queuing). A wave goes
-//! to one shard if it can. So its writes share an entry, a frame and a sync, and a flood stays
-//! efficient in a narrow window.
+//! In a single queue, a client that sends many requests delays all other clients. *Fair queueing*
+//! gives each [`Flow`] its own queue, and serves the flow that has got the least work so far. So a
+//! client that overloads the cluster slows mainly itself.
 //!
-//! A request causes no work while it crosses a network. So the window is widened by the cost that
-//! is *on the wire*: what ends in a period, times its least time on the network (Little's law).
+//! The *window* limits the [`Cost`] under way, which keeps the queues in the data nodes short. When
+//! the window has room, the next flow sends a *wave*: several requests with a fixed total cost. The
+//! flow's *virtual time* then advances by that cost, and the flow with the earliest virtual time is
+//! next. This is start-time fair queueing.
+//!
+//! For example, a wave is 1,500 on two cores. Flow A has 1,000 waiting writes that cost 150 each.
+//! Flow B has 20 that cost 750 each. The flows alternate: ten writes of A, then two of B. Both get
+//! the same work, although A has fifty times as many requests.
+//!
+//! # Floods and light clients
+//!
+//! The queues judge each flow once in a *period* of 100 ms. A flow that asks for more than seven
+//! waves in a period is a *flood*. On two cores, that is over 700 small writes a second. A flow
+//! that has been no flood for about two seconds is a *light client*, and so is a new flow that asks
+//! for little.
 //!
 //! A flow with little under way does not queue. It uses a *reserve* beside the window.
 //!
-//! A window does not hold back requests that end at once, such as reads from memory. So on a crowded
-//! machine, each flood also has an *allowance* for each tick, and rests when it has spent that.
+//! A window does not hold back requests that end at once, such as reads from memory. So each flood
+//! also gets an *allowance* for each tick, and *rests* when it has spent that. This applies only if
+//! the machine was recently full, and has a light client or several floods.
+//!
+//! # Shards and networks
+//!
+//! A wave goes to one shard if it can. So its writes share an entry, a frame and a sync, and a
+//! flood stays efficient in a narrow window. A request's *place* is the number that stands for its
+//! shard.
+//!
+//! A request causes no work while it crosses a network. So the window is widened by the cost that
+//! is *on the wire*: what ends in a period, times its least time on the network (Little's law).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -24,6 +46,8 @@ pub(super) const PERIOD: Duration = Duration::from_millis(100);
 /// On average, a request is [`UnderWay`] for at most this many periods. More room would let more
 /// requests begin than end.
 const MOST_PERIODS_ON_WIRE: f64 = 1.5;
+/// A request counts as [`UnderWay`] in this many periods, including the one in which it began.
+const COUNTED_PERIODS: u64 = 2;
 /// The size of the reserve, in waves. Floods may use half of it.
 const RESERVE: u64 = 4;
 /// A flow is a flood if it asks for more waves than this in a period.
@@ -49,12 +73,16 @@ const SUSPECT_PERIODS: u64 = IDLE_PERIODS + FLOOD_PERIODS;
 pub struct Flow {
     /// A hash of the table and the access key, the same in all processes.
     pub tenant: u64,
+    /// The kind of the requests.
     pub lane: Lane,
 }
 
 impl Flow {
+    /// The bit by which processes name this flow if it is a flood. A tenant has one bit for its
+    /// small requests, and one for its bulk requests.
     fn as_flood(self) -> Demand {
-        Demand::flood(self.tenant ^ u64::from(self.lane >= Lane::Scan))
+        let is_bulk = self.lane >= Lane::Scan;
+        Demand::flood(self.tenant ^ u64::from(is_bulk))
     }
 }
 
@@ -77,6 +105,7 @@ pub enum Lane {
 /// The work that a request causes in all processes, roughly in microseconds of a core.
 #[derive(Debug, Clone, Copy)]
 pub enum Cost {
+    /// The caller knows the cost in advance.
     Known(u64),
     /// As much as the recent requests of its flow. The first ones cost this.
     Usual(u64),
@@ -85,35 +114,88 @@ pub enum Cost {
 /// A request that is under way.
 #[derive(Debug)]
 pub(super) struct Ticket {
+    /// The flow that pays for it.
     pub(super) flow: Flow,
+    /// Its estimated cost, which it occupies in the window or the reserve.
     held: u64,
+    /// How it got its turn.
     way: Way,
+    /// The period in which it began.
     pub(super) period: u64,
+    /// Its real cost. That equals `held` until the caller knows better.
     pub(super) charged: u64,
+    /// Whether the caller has reported a success.
     pub(super) has_succeeded: bool,
     /// The number of requests that share it.
     pub(super) count: u64,
-    /// Its least time on the network.
+    /// Its least time on the network, if the caller has reported one.
     pub(super) on_wire: Option<Duration>,
 }
 
+/// A request that leaves its queue.
+pub(super) struct Released<W> {
+    /// The task to wake.
+    pub(super) waiter: W,
+    /// What the request counts for until it ends.
+    pub(super) ticket: Ticket,
+}
+
+/// How a request got its turn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Way {
+    /// Into the reserve, at once.
     Reserve,
+    /// Into the window, at once.
     Window,
     /// Into the window, after a wait.
     Queue,
 }
 
-/// The cost under way that began in this period and in the last one. Older requests wait for a
-/// leader, a lock or a disk, and cause no work.
+/// The cost of the recent requests that have not ended. Older requests wait for a leader, a lock or
+/// a disk, and cause no work.
 #[derive(Default)]
-struct UnderWay([u64; 2]);
+struct UnderWay {
+    /// The cost of those that began in this period.
+    this_period: u64,
+    /// The cost of those that began in the period before.
+    last_period: u64,
+}
 
 impl UnderWay {
     fn total(&self) -> u64 {
-        self.0[0] + self.0[1]
+        self.this_period + self.last_period
     }
+
+    /// Removes a request that began `age` periods ago, if it still counts.
+    fn remove(&mut self, cost: u64, age: u64) {
+        match age {
+            0 => self.this_period -= cost,
+            1 => self.last_period -= cost,
+            _ => {}
+        }
+    }
+
+    fn end_period(&mut self) {
+        self.last_period = self.this_period;
+        self.this_period = 0;
+    }
+}
+
+/// A request in a wave.
+struct Member<W> {
+    /// Its estimated cost.
+    cost: u64,
+    /// The task to wake.
+    waiter: W,
+}
+
+/// The next wave of a flow that waits. The order of the fields is the order of service.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct NextWave {
+    /// The virtual time at which the wave starts.
+    start: u64,
+    /// The flow that sends it.
+    flow: Flow,
 }
 
 /// What each flood may have spent.
@@ -125,31 +207,38 @@ struct Allowance {
     last: Option<u64>,
 }
 
+/// The waiting requests of one flow, and what the flow has used.
 struct Queue<W> {
-    /// By place. The places take turns.
+    /// The requests for each place, in the order of arrival. The places take turns.
     waiting: BTreeMap<u64, VecDeque<Queued<W>>>,
     /// While clients are leaving, the other parts of the batches in the last waves. They go first.
     begun: VecDeque<Queued<W>>,
+    /// The clients that have recently given up.
     departures: Departures,
+    /// The next wave begins at the first place from this one on.
     next_place: u64,
+    /// The number of requests in `waiting` and `begun`.
     length: usize,
+    /// The estimated cost of its running requests, however old they are.
     under_way: u64,
+    /// The moving average of the real cost of a request. `None` until one has ended.
     usual: Option<u64>,
     /// The virtual time at which its last wave ends.
     served_until: u64,
-    /// What its waves have cost beyond the estimate.
+    /// What its waves have cost beyond the estimate. The next wave adds it to the virtual time.
     debt: u64,
-    /// To compare with the total allowance.
+    /// How much of [`Allowance::total`] it has used or let expire.
     spent: u64,
     /// The cost of this period's requests.
     asked: u64,
-    /// These three are periods.
+    /// The period of its last request.
     used: u64,
+    /// The last period in which it asked for as much as a flood.
     flooded: Option<u64>,
-    /// It is no light client up to this one.
+    /// It is no light client up to this period.
     suspect_until: u64,
     /// Until this period, its old requests are known to succeed in the end.
-    slow_until: u64,
+    slow_until: Option<u64>,
 }
 
 impl<W: Waiter> Queue<W> {
@@ -169,7 +258,7 @@ impl<W: Waiter> Queue<W> {
             used: period,
             flooded: None,
             suspect_until: period,
-            slow_until: 0,
+            slow_until: None,
         }
     }
 
@@ -184,6 +273,7 @@ impl<W: Waiter> Queue<W> {
         self.flooded.is_some_and(|at| period - at <= FLOOD_PERIODS)
     }
 
+    /// Whether it has spent its allowance, and must wait for a later tick.
     fn rests(&self, allowance: Allowance) -> bool {
         allowance.last.is_some() && self.spent >= allowance.total
     }
@@ -191,22 +281,26 @@ impl<W: Waiter> Queue<W> {
     /// Whether more requests would only wait in data nodes until their clients leave. Old requests
     /// are not [`UnderWay`], so the window does not prevent that.
     fn is_backed_up(&self, room: u64, period: u64) -> bool {
-        period < self.slow_until && self.under_way >= room && self.departures.are_recent(period)
+        let is_slow = self.slow_until.is_some_and(|until| period < until);
+        is_slow && self.under_way >= room && self.departures.are_recent(period)
     }
 
+    /// Counts requests that begin.
     fn begin(&mut self, cost: u64, allowance: Allowance, period: u64) {
         self.under_way += cost;
         if let Some(last) = allowance.last
             && self.is_flood(period)
         {
             // It can save up for two ticks.
-            self.spent = self.spent.max(allowance.total.saturating_sub(2 * last)) + cost;
+            let expired = allowance.total.saturating_sub(2 * last);
+            self.spent = self.spent.max(expired) + cost;
         }
     }
 
     /// Takes the requests of the next place, and of further ones while the wave is small.
-    fn take_wave(&mut self, size: u64, period: u64) -> Vec<(u64, W)> {
-        let (mut wave, mut total) = (Vec::new(), 0);
+    fn take_wave(&mut self, size: u64, period: u64) -> Vec<Member<W>> {
+        let mut wave = Vec::new();
+        let mut total = 0;
         while total < size
             && let Some(part) = self.begun.pop_front()
         {
@@ -214,6 +308,7 @@ impl<W: Waiter> Queue<W> {
         }
         let first_new = wave.len();
         while total <= size / 2 {
+            // After the highest place, the lowest one is next.
             let places = self.waiting.range(self.next_place..).chain(&self.waiting);
             let Some(place) = places.map(|(place, _)| *place).next() else {
                 break;
@@ -230,30 +325,30 @@ impl<W: Waiter> Queue<W> {
             }
         }
         if self.departures.are_recent(period) {
-            self.gather(
-                &wave[first_new..]
-                    .iter()
-                    .filter_map(|it| it.1.batch())
-                    .collect(),
-            );
+            let new_members = wave[first_new..].iter();
+            let batches: BTreeSet<_> = new_members.filter_map(|it| it.waiter.batch()).collect();
+            self.gather(&batches);
         }
         wave
     }
 
-    /// Returns the cost that it adds.
-    fn add_to(&mut self, wave: &mut Vec<(u64, W)>, request: Queued<W>) -> u64 {
+    /// Adds a request to the wave, unless it has left. Returns the cost that it adds.
+    fn add_to(&mut self, wave: &mut Vec<Member<W>>, request: Queued<W>) -> u64 {
         self.length -= 1;
         if request.waiter.has_left() {
             return 0;
         }
         let cost = self.estimate(request.cost);
         request.waiter.begin();
-        wave.push((cost, request.waiter));
+        wave.push(Member {
+            cost,
+            waiter: request.waiter,
+        });
         cost
     }
 
     /// Lets these batches end before further ones begin. Otherwise their parts would pile up at the
-    /// busiest place. Also forgets those that have left, which keeps the next search short.
+    /// busiest place. Also forgets requests that have left, which keeps the next search short.
     fn gather(&mut self, batches: &BTreeSet<usize>) {
         if batches.is_empty() {
             return;
@@ -279,30 +374,39 @@ impl<W: Waiter> Queue<W> {
 
 /// See the [module](self).
 pub(super) struct Queues<W> {
-    /// Without what is on the wire.
+    /// The cost that may be under way, without what is on the wire. The policy sets it.
     pub(super) window: u64,
+    /// The upper bound of the window, including what is on the wire.
     widest: u64,
-    /// The cost on the wire: by this period's requests so far, and on a moving average.
+    /// The cost on the wire, judged by the requests that have ended in this period.
     on_wire: f64,
+    /// The moving average of `on_wire` over the periods.
     usually_on_wire: u64,
     /// The lanes of the last period's floods.
     pub(super) flooded: BTreeSet<Lane>,
     /// The flows that have begun since the last tick, as if they were floods.
     pub(super) newcomers: Demand,
-    /// The cost that ends in a period: in this one so far, and on a moving average.
+    /// The cost that has ended in this period.
     finished: u64,
+    /// The moving average of `finished` over the periods.
     pub(super) usually_finished: u64,
+    /// What each flood may have spent.
     allowance: Allowance,
+    /// The cost that leaves a queue at once.
     pub(super) wave: u64,
+    /// The queue of each flow that was recently used.
     flows: BTreeMap<Flow, Queue<W>>,
     /// The flows that wait, by the virtual time of their next wave.
-    order: BTreeSet<(u64, Flow)>,
-    /// Those that wait for the next tick instead.
-    resting: Vec<(u64, Flow)>,
+    order: BTreeSet<NextWave>,
+    /// The flows that wait for the next tick instead.
+    resting: Vec<NextWave>,
     /// The virtual time of the last wave.
     clock: u64,
+    /// The number of this period.
     period: u64,
+    /// The cost under way in the window.
     in_window: UnderWay,
+    /// The cost under way in the reserve.
     in_reserve: UnderWay,
     /// The most that was in the window since the last call of `take_peak`.
     peak: u64,
@@ -339,7 +443,9 @@ impl<W: Waiter> Queues<W> {
 
     /// Counts a new request, and lets it in if it need not wait.
     pub(super) fn pass(&mut self, flow: Flow, cost: Cost) -> Option<Ticket> {
-        let (flow, period, room) = (distinct(flow), self.period, self.room());
+        let flow = distinct(flow);
+        let period = self.period;
+        let room = self.room();
         let queue = self.flows.entry(flow).or_insert_with(|| {
             self.newcomers = self.newcomers | flow.as_flood();
             Queue::new(period)
@@ -353,9 +459,12 @@ impl<W: Waiter> Queues<W> {
         let is_flood = queue.is_flood(period);
         let part = if is_flood { self.wave / 2 } else { self.wave };
         let is_modest = queue.under_way + cost <= part;
-        let way = if is_modest && self.in_reserve.total() < RESERVE * part {
+        let fits_reserve = is_modest && self.in_reserve.total() < RESERVE * part;
+        // It must not overtake the flows that wait for the window.
+        let fits_window = self.order.is_empty() && self.in_window.total() < room;
+        let way = if fits_reserve {
             Way::Reserve
-        } else if self.order.is_empty() && self.in_window.total() < room {
+        } else if fits_window {
             Way::Window
         } else {
             return None;
@@ -371,11 +480,13 @@ impl<W: Waiter> Queues<W> {
         } else {
             place
         };
-        let (flow, period) = (distinct(flow), self.period);
+        let flow = distinct(flow);
+        let period = self.period;
         let queue = self.flows.entry(flow).or_insert_with(|| Queue::new(period));
         if queue.length == 0 {
-            self.order
-                .insert((queue.served_until.max(self.clock), flow));
+            // A flow earns no credit for the time in which it did not wait.
+            let start = queue.served_until.max(self.clock);
+            self.order.insert(NextWave { start, flow });
         }
         queue.length += 1;
         queue.waiting.entry(place).or_default().push_back(Queued {
@@ -386,47 +497,54 @@ impl<W: Waiter> Queues<W> {
         period
     }
 
-    /// Notes that a client has given up a request which has joined in this period.
+    /// Notes that a client has given up a request that was queued in the period `joined`.
     pub(super) fn note_departure(&mut self, flow: Flow, joined: u64, is_certain: bool) {
         if let Some(queue) = self.flows.get_mut(&distinct(flow)) {
             queue.departures.add(joined, self.period, is_certain);
         }
     }
 
+    /// Whether a client of this flow has certainly given up within the last second.
     pub(super) fn loses_clients(&self, flow: Flow) -> bool {
         let queue = self.flows.get(&distinct(flow));
         queue.is_some_and(|it| it.departures.are_certain(self.period))
     }
 
     /// Returns the requests that may run now.
-    pub(super) fn release(&mut self) -> Vec<(W, Ticket)> {
-        let (mut released, room) = (Vec::new(), self.room());
-        // A few stragglers don't hold up the next wave.
-        while self.in_window.total() <= room.saturating_sub(self.wave * 3 / 4)
-            && let Some((start, flow)) = self.order.pop_first()
+    pub(super) fn release(&mut self) -> Vec<Released<W>> {
+        let mut released = Vec::new();
+        let room = self.room();
+        // Three quarters of a wave must fit, so a few slow requests don't hold up the next wave.
+        let most_under_way = room.saturating_sub(self.wave * 3 / 4);
+        while self.in_window.total() <= most_under_way
+            && let Some(NextWave { start, flow }) = self.order.pop_first()
             && let Some(queue) = self.flows.get_mut(&flow)
         {
             if queue.rests(self.allowance) || queue.is_backed_up(room, self.period) {
-                self.resting.push((start, flow));
+                self.resting.push(NextWave { start, flow });
                 continue;
             }
             self.clock = start;
             let wave = queue.take_wave(self.wave, self.period);
-            let cost: u64 = wave.iter().map(|(cost, _)| cost).sum();
+            let cost: u64 = wave.iter().map(|it| it.cost).sum();
             queue.begin(cost, self.allowance, self.period);
-            queue.served_until = start + cost + std::mem::take(&mut queue.debt);
+            let debt = std::mem::take(&mut queue.debt);
+            queue.served_until = start + cost + debt;
             if queue.length > 0 {
-                self.order.insert((queue.served_until, flow));
+                let start = queue.served_until;
+                self.order.insert(NextWave { start, flow });
             }
-            for (cost, waiter) in wave {
-                released.push((waiter, self.begin(flow, cost, Way::Queue)));
+            for Member { cost, waiter } in wave {
+                let ticket = self.begin(flow, cost, Way::Queue);
+                released.push(Released { waiter, ticket });
             }
         }
         released
     }
 
+    /// Counts a request in the window or the reserve.
     fn begin(&mut self, flow: Flow, cost: u64, way: Way) -> Ticket {
-        self.account(way).0[0] += cost;
+        self.account(way).this_period += cost;
         self.peak = self.peak.max(self.in_window.total());
         Ticket {
             flow,
@@ -447,27 +565,27 @@ impl<W: Waiter> Queues<W> {
         }
     }
 
+    /// Frees the room of a request that has ended, and charges its flow the real cost.
     pub(super) fn finish(&mut self, ticket: &Ticket) {
-        let age = (self.period - ticket.period) as usize;
+        let age = self.period - ticket.period;
         self.finished += ticket.held;
         if let Some(time) = ticket.on_wire.filter(|_| ticket.way != Way::Reserve) {
             let periods = time.div_duration_f64(PERIOD).min(MOST_PERIODS_ON_WIRE);
             self.on_wire += ticket.held as f64 * periods;
         }
-        if let Some(cost) = self.account(ticket.way).0.get_mut(age) {
-            *cost -= ticket.held;
-        }
+        self.account(ticket.way).remove(ticket.held, age);
         let Some(queue) = self.flows.get_mut(&ticket.flow) else {
             return;
         };
-        if ticket.has_succeeded && age >= self.in_window.0.len() {
-            queue.slow_until = self.period + SLOW_PERIODS;
+        if ticket.has_succeeded && age >= COUNTED_PERIODS {
+            queue.slow_until = Some(self.period + SLOW_PERIODS);
         }
         let extra = ticket.charged.saturating_sub(ticket.held);
         queue.under_way -= ticket.held;
         queue.asked += extra;
         let each = ticket.charged / ticket.count;
-        queue.usual = Some((3 * queue.usual.unwrap_or(each) + each) / 4);
+        let usual = queue.usual.unwrap_or(each);
+        queue.usual = Some((3 * usual + each) / 4);
         if ticket.way == Way::Queue {
             queue.debt += extra;
         }
@@ -475,14 +593,15 @@ impl<W: Waiter> Queues<W> {
 
     /// Begins the next period, and says which clients there are. Other routers have floods `elsewhere`.
     pub(super) fn end_period(&mut self, elsewhere: Demand) -> Demand {
-        let (period, mut demand) = (self.period, Demand::NONE);
+        let period = self.period;
+        let mut demand = Demand::NONE;
         self.flooded.clear();
-        self.usually_finished = self
-            .usually_finished
-            .midpoint(std::mem::take(&mut self.finished));
+        let finished = std::mem::take(&mut self.finished);
+        self.usually_finished = self.usually_finished.midpoint(finished);
         let on_wire = std::mem::take(&mut self.on_wire) as u64;
         self.usually_on_wire = self.usually_on_wire.midpoint(on_wire);
         self.flows.retain(|flow, queue| {
+            // A flood whose requests all wait sends no new ones, but it is still a flood.
             let backlog = queue.length as u64 * queue.usual.unwrap_or(0);
             let asked = std::mem::take(&mut queue.asked).max(backlog);
             let wave = match flow.lane {
@@ -494,12 +613,12 @@ impl<W: Waiter> Queues<W> {
             if asked > FLOOD * wave {
                 queue.flooded = Some(period);
             }
-            let most = if elsewhere.contains(flow.as_flood()) {
+            let most_light_waves = if elsewhere.contains(flow.as_flood()) {
                 PART_OF_FLOOD
             } else {
                 FLOOD
             };
-            if asked > most * wave {
+            if asked > most_light_waves * wave {
                 queue.suspect_until = period + SUSPECT_PERIODS;
             }
             if queue.is_flood(period) {
@@ -510,32 +629,35 @@ impl<W: Waiter> Queues<W> {
             } else if queue.used == period {
                 demand = demand | Demand::CLIENTS;
             }
-            queue.length > 0 || queue.under_way > 0 || period - queue.used < IDLE_PERIODS
+            let has_requests = queue.length > 0 || queue.under_way > 0;
+            has_requests || period - queue.used < IDLE_PERIODS
         });
         self.period += 1;
-        for account in [&mut self.in_window, &mut self.in_reserve] {
-            account.0 = [0, account.0[0]];
-        }
+        self.in_window.end_period();
+        self.in_reserve.end_period();
         demand
     }
 
-    /// Begins a tick, in which each flood may spend this much.
+    /// Begins a tick, in which each flood may spend this much. `None`: no limit.
     pub(super) fn allow(&mut self, cost: Option<u64>) {
         self.allowance.total += cost.unwrap_or(0);
         self.allowance.last = cost;
-        let resting = self.resting.drain(..);
-        self.order
-            .extend(resting.map(|(start, flow)| (start.max(self.clock), flow)));
+        for NextWave { start, flow } in self.resting.drain(..) {
+            let start = start.max(self.clock);
+            self.order.insert(NextWave { start, flow });
+        }
     }
 
+    /// The average cost of the flow's recent requests.
     pub(super) fn usual(&self, flow: Flow) -> Option<u64> {
         self.flows.get(&distinct(flow))?.usual
     }
 
-    /// Without what is on the wire.
+    /// The most that was in the window since the last call, without what is on the wire.
     pub(super) fn take_peak(&mut self) -> u64 {
-        std::mem::replace(&mut self.peak, self.in_window.total())
-            .saturating_sub(self.usually_on_wire)
+        let peak = self.peak;
+        self.peak = self.in_window.total();
+        peak.saturating_sub(self.usually_on_wire)
     }
 
     pub(super) fn has_waiters(&self) -> bool {
@@ -551,6 +673,7 @@ impl<W: Waiter> Queues<W> {
     }
 }
 
+/// The flow under which a request queues. Only a mutant changes it.
 fn distinct(flow: Flow) -> Flow {
     if mutant!(FirstComeFirstServed) {
         return Flow {
