@@ -1,9 +1,14 @@
 //! A common limit for the memory that requests and answers use.
 //!
-//! A server reserves memory ([`Held`]) before it reads a request, and rejects requests that exceed
-//! the limit. [`Messages`] does this for all messages of a gRPC server. A part of the memory is
-//! reserved for small requests, and the share of each connection is limited. So a client with many
-//! large messages can't block others.
+//! Many large requests at once could use more memory than the process has. So a server reserves
+//! memory ([`Held`]) from a *memory budget* before it reads a request, and rejects the request if
+//! the budget has no room. This is admission control by bytes.
+//!
+//! For example, a router's budget is 256 MiB by default. One connection may hold a quarter, 64 MiB.
+//! Reservations above 64 KiB succeed until 224 MiB are in use, and the last eighth is left for
+//! smaller ones. So a client with many large messages can't block other clients.
+//!
+//! [`Messages`] reserves the memory for all messages of a gRPC server.
 
 mod messages;
 
@@ -24,7 +29,9 @@ const LEAST_COUNTED_BYTES: usize = 4096;
 /// A memory limit and the current use.
 #[derive(Debug)]
 pub struct Memory {
+    /// The budget, in bytes.
     limit: usize,
+    /// The bytes of all reservations. Answers can take it beyond the limit.
     used: AtomicUsize,
 }
 
@@ -49,7 +56,12 @@ impl Memory {
 
     /// Whether only small requests are accepted.
     pub fn is_full(&self) -> bool {
-        self.used() + SMALL_BYTES > self.limit - self.limit / 8
+        self.used() + SMALL_BYTES > self.limit_for_large()
+    }
+
+    /// Large requests must leave an eighth of the memory to small ones.
+    fn limit_for_large(&self) -> usize {
+        self.limit - self.limit / 8
     }
 
     /// Counts a value as long as it is referenced. Returns `None` if the limit is reached.
@@ -65,6 +77,7 @@ impl Memory {
 
 /// A value with its reserved memory.
 struct Kept {
+    /// The bytes that are counted.
     value: Bytes,
     /// Released together with the value.
     _held: Held,
@@ -79,8 +92,11 @@ impl AsRef<[u8]> for Kept {
 /// Memory reserved for one request. Released on drop.
 #[derive(Debug)]
 pub struct Held {
+    /// The budget that it counts against.
     memory: Arc<Memory>,
+    /// The connection whose share it counts against.
     connection: Arc<Connection>,
+    /// The size of this reservation.
     bytes: AtomicUsize,
 }
 
@@ -98,12 +114,12 @@ impl Held {
     /// reached.
     #[must_use]
     pub fn grow(&self, bytes: usize) -> bool {
-        let limit = self.memory.limit;
         let most = if bytes > SMALL_BYTES {
-            limit - limit / 8
+            self.memory.limit_for_large()
         } else {
-            limit
+            self.memory.limit
         };
+        // Adding before the check keeps two threads from both taking the last room.
         self.add(bytes);
         let used = self.memory.used.load(Ordering::Relaxed);
         let of_connection = self.connection.held_bytes.load(Ordering::Relaxed);
@@ -153,7 +169,9 @@ impl Drop for Held {
 
 /// A part of an answer that the transport has not sent yet.
 struct UnsentChunk {
+    /// The bytes to send.
     data: Bytes,
+    /// Their reservation, which ends when the transport drops them.
     held: Held,
 }
 

@@ -2,8 +2,15 @@
 //!
 //! Each client that times out connects again, and a signature can take milliseconds. Heartbeats,
 //! health checks and open connections must not wait behind hundreds of them. So handshakes run in
-//! *rounds*, and all other ready tasks run in between. A client that leaves while it waits costs no
-//! signature.
+//! *rounds* with a budget of computing time, and all other ready tasks run in between. This is
+//! admission control for new connections.
+//!
+//! For example, 500 clients connect at once to a process with two threads, and each handshake
+//! computes for 1 ms. Without rounds, a heartbeat could wait for 250 ms. A round has 4 ms for each
+//! thread, so the heartbeat waits behind about eight handshakes.
+//!
+//! No handshake is refused: after 2 s, it begins outside the rounds. A client that leaves while it
+//! waits costs no signature.
 
 use std::future::poll_fn;
 use std::io;
@@ -17,13 +24,13 @@ use crate::stream::Lazy;
 
 /// The computing time of a round, for each thread.
 const ROUND: Duration = Duration::from_millis(4);
-/// A client that has waited this long is patient, and goes on at once.
+/// A handshake that has waited this long begins at once.
 pub(crate) const LONGEST_WAIT: Duration = Duration::from_secs(2);
 
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct Handshakes {
-    /// Held between two rounds.
+    /// Each handshake passes it in the order of arrival. It stays locked between two rounds.
     entrance: tokio::sync::Mutex<()>,
     /// The computing time of this round so far.
     spent: locks::Mutex<Duration>,
@@ -36,6 +43,7 @@ impl Handshakes {
             let _entrance = self.entrance.lock().await;
             let threads = Handle::current().metrics().num_workers() as u32;
             if *self.spent.lock() >= ROUND * threads {
+                // The round is over. The runtime polls the other ready tasks before this one.
                 tokio::task::yield_now().await;
                 *self.spent.lock() = Duration::ZERO;
             }

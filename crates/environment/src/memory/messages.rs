@@ -2,8 +2,15 @@
 //! processed, and until their answers were sent.
 //!
 //! The transport collects a message in memory until it is complete, however long that takes. So
-//! memory is reserved before the message is read; a prefix of five bytes contains its length. A
-//! message that arrives too slowly is rejected.
+//! this layer reserves memory before the message is read; a prefix of five bytes contains its
+//! length. If the budget has no room, the layer stops reading, and HTTP/2's flow control stops the
+//! sender. This is *backpressure*.
+//!
+//! For example, a call first reserves 8 KiB, and is rejected at once if that fails. Its prefix then
+//! announces 1 MiB. The layer tries to reserve that every 20 ms, and rejects the call after 3 s.
+//!
+//! A slow sender would hold its reservation for long. So the layer also rejects an incomplete
+//! message of which less than 640 KiB arrive in 10 s.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -102,7 +109,9 @@ impl<S> Layer<S> for Messages {
 /// The service created by [`Messages`].
 #[derive(Debug, Clone)]
 pub struct Counting<S> {
+    /// The budget and the limits.
     messages: Messages,
+    /// The service that executes the calls.
     inner: S,
 }
 
@@ -162,6 +171,7 @@ where
 /// The position in a body, between or within messages.
 #[derive(Debug, Default)]
 struct Position {
+    /// The prefix of the next message, as far as it has arrived.
     prefix: [u8; PREFIX_BYTES],
     /// The number of prefix bytes received.
     known: usize,
@@ -179,6 +189,7 @@ struct Brought {
 }
 
 impl Position {
+    /// Moves past the next part of the body.
     fn advance(&mut self, mut data: &[u8]) -> Brought {
         let mut brought = Brought::default();
         while !data.is_empty() {
@@ -191,7 +202,8 @@ impl Position {
                     let [_, length @ ..] = self.prefix;
                     self.known = 0;
                     self.left = u32::from_be_bytes(length) as usize;
-                    brought.begin = Some(self.left).filter(|&left| left > data.len());
+                    let is_incomplete = self.left > data.len();
+                    brought.begin = is_incomplete.then_some(self.left);
                 }
             }
             let count = data.len().min(self.left);
@@ -212,27 +224,45 @@ impl Position {
 
 /// The body of a request.
 struct Arriving {
+    /// The body as the transport delivers it.
     body: Body,
+    /// The reservation of the whole call.
     held: Arc<Held>,
+    /// The limits of the server.
     limits: MessageLimits,
+    /// Whether the call carries many messages.
     is_stream: bool,
+    /// Counts a stream's bytes for the application. `None` for other calls.
     arrived: Option<Arrived>,
+    /// How far the current message has arrived.
     position: Position,
     /// Memory reserved for the message that is arriving.
     message_bytes: usize,
     /// Memory reserved for complete messages, until the application requests the next one.
     taken_bytes: usize,
-    /// While data is awaited: the deadline, and the number of bytes received since the last one.
-    window: Option<(Pin<Box<Sleep>>, usize)>,
+    /// Measures the arrival rate while data is awaited.
+    window: Option<RateWindow>,
     /// The start of a message that waits for memory.
     delayed: Option<Delayed>,
 }
 
+/// One [`WINDOW`] in which the arrival rate is measured.
+struct RateWindow {
+    /// Fires at the end of the window.
+    end: Pin<Box<Sleep>>,
+    /// The number of bytes received in the window.
+    bytes: usize,
+}
+
+/// A message that waits for memory.
 struct Delayed {
+    /// The frame in which the message starts.
     frame: Frame<Bytes>,
     /// The memory that the message needs.
     bytes: usize,
+    /// When the message is rejected.
     give_up: Instant,
+    /// Fires at the next attempt to reserve the memory.
     look: Pin<Box<Sleep>>,
 }
 
@@ -243,8 +273,8 @@ impl Arriving {
         if let Some(Arrived(bytes)) = &self.arrived {
             bytes.fetch_add(data.len() as u64, Ordering::Relaxed);
         }
-        if let Some((_, arrived)) = &mut self.window {
-            *arrived += data.len();
+        if let Some(window) = &mut self.window {
+            window.bytes += data.len();
         }
         if brought.end && self.is_stream {
             self.taken_bytes += std::mem::take(&mut self.message_bytes);
@@ -281,16 +311,19 @@ impl Arriving {
             self.window = None;
             return Poll::Pending;
         }
-        let begin = || (Box::pin(tokio::time::sleep(WINDOW)), 0);
+        let begin = || RateWindow {
+            end: Box::pin(tokio::time::sleep(WINDOW)),
+            bytes: 0,
+        };
         loop {
-            let (end, arrived) = self.window.get_or_insert_with(begin);
-            ready!(end.as_mut().poll(cx));
-            let was_unasked = end.deadline().elapsed() > UNASKED;
-            if *arrived < SLOWEST && !was_unasked {
+            let window = self.window.get_or_insert_with(begin);
+            ready!(window.end.as_mut().poll(cx));
+            let was_unasked = window.end.deadline().elapsed() > UNASKED;
+            if window.bytes < SLOWEST && !was_unasked {
                 return Poll::Ready(());
             }
-            *arrived = 0;
-            end.as_mut().reset(Instant::now() + WINDOW);
+            window.bytes = 0;
+            window.end.as_mut().reset(Instant::now() + WINDOW);
         }
     }
 }
@@ -343,6 +376,7 @@ impl http_body::Body for Arriving {
 
 /// The body of an answer.
 struct Leaving {
+    /// The body as the application produces it.
     body: Body,
     /// Also keeps the request's memory reserved until the answer is complete.
     held: Arc<Held>,
