@@ -1,8 +1,19 @@
 //! Limits the rate of an access key, with a token bucket for reads and one for writes.
 //!
-//! Only the result shows what an operation costs. So the router charges the least cost first and the
-//! rest afterwards, and refuses operations while the key is in debt. Each router enforces the whole
-//! limit: a share of it would starve clients that use only one router.
+//! An operator can give a key `read_units` and `write_units`, so that one application can't take
+//! the whole cluster. A *token bucket* enforces each rate. It gains that many units a second, and
+//! holds those of one second at most. Each operation takes its capacity units out.
+//!
+//! Only the result shows what an operation costs. So the router charges the least cost first and
+//! the rest afterwards. The balance can fall below zero, and the router refuses operations while
+//! the key is in such *debt*.
+//!
+//! For example, a key has 100 write units a second, and its bucket is full. A put of 400 KiB costs
+//! 400 units. It succeeds, and leaves a debt of 300. The router then refuses the key's writes for 3
+//! s.
+//!
+//! Each router enforces the whole limit: a share of it would starve clients that use only one
+//! router.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -33,20 +44,34 @@ pub(crate) fn sent_bytes(write: &Write) -> usize {
     }
 }
 
-/// It holds the units of at most one second.
+/// A token bucket. It holds the units of at most one second.
 #[derive(Debug)]
 pub(crate) struct Bucket {
+    /// The units that it gains in a second, and also its capacity.
     per_second: f64,
-    /// The units, negative in debt, and when they were last refilled.
-    balance: Mutex<(f64, Instant)>,
+    /// All requests of the key share it.
+    balance: Mutex<Balance>,
+}
+
+/// The content of a bucket at one moment.
+#[derive(Debug)]
+struct Balance {
+    /// The units that are left. They are negative in debt.
+    units: f64,
+    /// When the earned units were last added.
+    refilled: Instant,
 }
 
 impl Bucket {
     pub(crate) fn new(per_second: NonZeroU32) -> Self {
         let per_second = f64::from(per_second.get());
+        let full = Balance {
+            units: per_second,
+            refilled: Instant::now(),
+        };
         Self {
             per_second,
-            balance: Mutex::new((per_second, Instant::now())),
+            balance: Mutex::new(full),
         }
     }
 
@@ -56,16 +81,18 @@ impl Bucket {
         (units < 0.0).then(|| Duration::from_secs_f64(-units / self.per_second))
     }
 
-    /// Returns the units that are left.
+    /// Refills the bucket, and takes `cost` out of it. Returns the units that are left.
     pub(crate) fn charge(&self, cost: f64) -> f64 {
-        let (units, refilled) = &mut *self.balance.lock();
+        let mut balance = self.balance.lock();
         let now = Instant::now();
         if mutant!(DebtIgnored) {
-            *units = units.max(0.0);
+            balance.units = balance.units.max(0.0);
         }
-        let earned = now.duration_since(*refilled).as_secs_f64() * self.per_second;
-        (*units, *refilled) = ((*units + earned).min(self.per_second) - cost, now);
-        *units
+        let earned = now.duration_since(balance.refilled).as_secs_f64() * self.per_second;
+        let available = (balance.units + earned).min(self.per_second);
+        balance.units = available - cost;
+        balance.refilled = now;
+        balance.units
     }
 }
 

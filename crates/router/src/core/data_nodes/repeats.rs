@@ -1,7 +1,13 @@
 //! Keeps repeats from feeding an overload.
 //!
-//! A node that has not answered in time may be stuck, or only busy. If it is known to work on the
-//! operation, a repeat takes *tokens* from a budget, and ten successes earn one.
+//! If a node has not answered in time, the router repeats the operation at another replica. That
+//! helps if the node is stuck. If it is only busy, the repeats add load and cause more timeouts: a
+//! *retry storm*. So the router has a *retry budget*. While the node is known to work on the
+//! operation, a repeat takes *tokens* from the budget, and ten successes earn one.
+//!
+//! For example, the full budget has 128 tokens. A read takes one, and a write of 4 KiB takes five.
+//! When the budget is empty, 1,000 successes pay for 100 repeated reads, so repeats add at most a
+//! tenth to the load. An operation without tokens goes on waiting for its node.
 //!
 //! | operation | the node counts as working if |
 //! |---|---|
@@ -11,8 +17,8 @@
 //! | a bulk read between regions | as above, or bytes of answers arrive. A follower that relays it needs only its connection |
 //!
 //! The second condition tells a queue from a shard that needs a new leader. A node with a hung disk
-//! meets the first one, because it answers from its cache. So a repeat that succeeds in time gets its
-//! tokens back: it has found a replica with room.
+//! meets the first one, because it answers from its cache. So a repeat that succeeds in time gets
+//! its tokens back: it has found a replica with room. Such repeats are beyond the tenth.
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
@@ -35,13 +41,33 @@ const TOKEN_BYTES: usize = 1024;
 /// See the [module](self).
 #[derive(Debug)]
 pub(super) struct Repeats {
+    /// What is left for repeats, in successes. It is at most [`FULL`].
     budget: AtomicUsize,
     /// A success is slow if it takes this long.
     slow: Duration,
-    /// The end and the duration of the slowest recent success.
-    slowest: Mutex<Recent<(NodeId, Kind), (Instant, Duration)>>,
+    /// The slowest recent success of each node, for each kind of operation.
+    slowest: Mutex<Recent<Source, SlowSuccess>>,
 }
 
+/// The operations whose durations are compared with each other.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Source {
+    /// The node that executes them.
+    node: NodeId,
+    /// Their kind. Writes can be slow while reads are fast.
+    kind: Kind,
+}
+
+/// An operation that has succeeded after a long wait.
+#[derive(Debug, Clone, Copy)]
+struct SlowSuccess {
+    /// When its answer arrived.
+    ended: Instant,
+    /// The time from sending it to its answer.
+    took: Duration,
+}
+
+/// What a repeat with a command of this size costs, in successes.
 fn price(bytes: usize) -> usize {
     TOKEN * (1 + bytes / TOKEN_BYTES)
 }
@@ -61,6 +87,7 @@ impl Repeats {
         self.budget.fetch_update(Relaxed, Relaxed, take).is_ok()
     }
 
+    /// Returns the tokens of a repeat that has succeeded.
     pub(super) fn give_back(&self, bytes: usize) {
         self.earn(price(bytes));
     }
@@ -71,27 +98,38 @@ impl Repeats {
         let _ = self.budget.fetch_update(Relaxed, Relaxed, add);
     }
 
+    /// Earns a tenth of a token, and remembers the success if it was slow.
     pub(super) fn note_success(&self, node: NodeId, kind: Kind, sent: Instant) {
         self.earn(1);
-        let (now, key) = (Instant::now(), (node, kind));
-        if now - sent >= self.slow {
+        let now = Instant::now();
+        let took = now - sent;
+        if took >= self.slow {
+            let source = Source { node, kind };
             let mut slowest = self.slowest.lock();
-            let known = slowest.get(&key);
-            if known.is_none_or(|(at, took)| now - sent >= took || now - at >= self.slow) {
-                slowest.insert(key, (now, now - sent));
+            let replaces = |known: SlowSuccess| {
+                let is_outdated = now - known.ended >= self.slow;
+                took >= known.took || is_outdated
+            };
+            if slowest.get(&source).is_none_or(replaces) {
+                slowest.insert(source, SlowSuccess { ended: now, took });
             }
         }
+    }
+
+    fn slowest_success(&self, node: NodeId, kind: Kind) -> Option<SlowSuccess> {
+        self.slowest.lock().get(&Source { node, kind })
     }
 
     /// After this time without an answer, a node counts as silent. That is less than the timeout,
     /// which begins before the attempt is sent. A node that runs many long reads at once gets more.
     pub(super) fn longest_silence(&self, kind: Kind, owed: Owed) -> Duration {
-        let slowest = self.slowest.lock().get(&(owed.node, kind));
-        let recent =
-            slowest.filter(|(at, took)| kind == Kind::EventualRead && at.elapsed() <= *took);
-        recent
-            .map_or(Duration::ZERO, |(_, took)| took)
-            .max(owed.timeout * 3 / 4)
+        let usual = owed.timeout * 3 / 4;
+        match self.slowest_success(owed.node, kind) {
+            Some(read) if kind == Kind::EventualRead && read.ended.elapsed() <= read.took => {
+                read.took.max(usual)
+            }
+            _ => usual,
+        }
     }
 
     /// Whether a node that sends answers counts as working on this attempt.
@@ -99,10 +137,11 @@ impl Repeats {
         if kind == Kind::EventualRead {
             return true;
         }
-        let slowest = self.slowest.lock().get(&(owed.node, kind));
+        let slowest = self.slowest_success(owed.node, kind);
         // The router does not see the answers to cancelled attempts, which may fill the queue for a while.
-        let is_similar = |(at, took): (Instant, Duration)| {
-            at.elapsed() <= owed.timeout.max(took) && took >= owed.waited / 2
+        let is_similar = |success: SlowSuccess| {
+            let is_recent = success.ended.elapsed() <= owed.timeout.max(success.took);
+            is_recent && success.took >= owed.waited / 2
         };
         slowest.is_some_and(is_similar) && !mutant!(SlowWritesRepeated)
     }

@@ -1,5 +1,13 @@
 //! The one step of accounting that each operation on items passes.
 //!
+//! An operation that skipped a limit would let its client overload the cluster. So this module
+//! applies both kinds of *admission control* in one place: the rate limit of the access key, and
+//! the scheduler's queues.
+//!
+//! For example, a client sends a small update of an item of 10 KiB. Its key pays one write unit,
+//! and the update waits for its turn. If the shard's response tells the item's size, the key then
+//! pays the other nine units.
+//!
 //! | when | what happens |
 //! |---|---|
 //! | first | refuses the operation while its key is in debt. Otherwise charges the key the least cost, so that a client does not escape by cancelling |
@@ -44,8 +52,11 @@ use crate::core::transaction::read::bytes_read;
 /// Lets an operation be sent to its shard, until the deadline.
 #[derive(Clone, Copy)]
 pub(super) struct Pass {
+    /// When the router stops waiting for the shard.
     deadline: Instant,
+    /// Which writes a replica must have to answer a consistent read.
     needs: Needs,
+    /// Whether it reads many bytes, and so is repeated only late.
     is_bulk: bool,
 }
 
@@ -105,24 +116,43 @@ pub(super) type Attempted<T> = Result<(T, Used), Error>;
 
 /// The operations of one request. Dropping it measures them.
 struct Bill<'a, T> {
+    /// Has the metrics that the operations count for.
     database: &'a Database,
+    /// The caller and its deadline.
     call: Call<'a>,
+    /// When the accounting of the request began.
     begun: Instant,
+    /// One for each operation. A batch sorts them by shard while it runs.
     lines: Few<Line<'a, T>>,
 }
 
 /// One operation of a request.
 struct Line<'a, T> {
+    /// Its position in the request.
     position: usize,
+    /// What it reads or writes.
     subject: Subject<'a>,
     /// The number of its shard, in a batch.
     shard: u32,
+    /// `None` while it needs another attempt.
     result: Option<Result<T, Error>>,
+    /// When it got its result.
     ended: Option<Instant>,
-    /// `None` unless it has succeeded.
+    /// The bytes that the shards have read for it. `None` unless it has succeeded.
     bytes: Option<usize>,
     /// The capacity units that it has consumed.
     units: f64,
+}
+
+/// What the lines of a part have in common. The order of the fields is the order of the parts.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Group<'a> {
+    /// The name of their table.
+    table: &'a str,
+    /// The number of their shard.
+    shard: u32,
+    /// Whether they need the shard's leader.
+    needs_leader: bool,
 }
 
 impl Database {
@@ -223,19 +253,25 @@ impl Database {
         lines: &mut [Line<'_, T>],
         attempt: &impl Fn(Pass, Few<usize>) -> F,
     ) {
-        let (mut now, pass) = (begun, Pass::free(call.deadline));
+        let mut now = begun;
+        let pass = Pass::free(call.deadline);
         while lines.iter().any(Line::is_open) {
-            let (mut subjects, mut positions, mut counted) = (Few::new(), Few::new(), Few::new());
+            let mut subjects = Few::new();
+            let mut positions = Few::new();
+            let mut counted = Few::new();
             for line in lines.iter().filter(|it| it.is_open()) {
                 subjects.push(line.subject);
                 positions.push(line.position);
                 counted.push(self.requests.begin_at(line.subject.kind(), now));
             }
             let results = match self.turn(call, &subjects).await {
-                Ok((mut turn, queued)) => {
+                Ok(mut turn) => {
                     let results = attempt(pass, positions).await;
-                    let sent = std::mem::replace(&mut now, Instant::now()) + queued;
-                    if let (Some(&first), Some(Ok(_))) = (subjects.first(), results.first()) {
+                    let sent = now + turn.queued;
+                    now = Instant::now();
+                    if let Some(&first) = subjects.first()
+                        && results.first().is_some_and(Result::is_ok)
+                    {
                         turn.note_wire(|| self.time_on_wire(first, now - sent));
                     }
                     turn.check_client(now - sent).await;
@@ -250,9 +286,10 @@ impl Database {
             let mut results = results.into_iter();
             for (line, counted) in lines.iter_mut().filter(|it| it.is_open()).zip(counted) {
                 let result = results.next().unwrap_or_else(missing);
-                let failure = result
-                    .as_ref()
-                    .map_or_else(|it| Some(it.reason), |it| it.1.failure);
+                let failure = match &result {
+                    Ok((_, used)) => used.failure,
+                    Err(error) => Some(error.reason),
+                };
                 counted.end_at(failure, now);
                 if !result.as_ref().is_err_and(|it| call.repeats(it, begun)) {
                     line.end(call, result, now);
@@ -312,11 +349,15 @@ impl<'a, T> Line<'a, T> {
     }
 
     /// Lines of one group can share a part.
-    fn group(&self) -> (&'a str, u32, bool) {
-        let needs_leader = self.subject.needs_leader();
-        (self.subject.table(), self.shard, needs_leader)
+    fn group(&self) -> Group<'a> {
+        Group {
+            table: self.subject.table(),
+            shard: self.shard,
+            needs_leader: self.subject.needs_leader(),
+        }
     }
 
+    /// Stores the result, and charges the key what the operation has cost beyond the least.
     fn end(&mut self, call: Call<'_>, result: Attempted<T>, now: Instant) {
         let subject = self.subject;
         self.units = match &result {
@@ -342,7 +383,8 @@ impl<'a, T> Line<'a, T> {
                 units::TRANSACTION * units::read(bytes, Consistency::Strong)
             });
         }
-        (self.result, self.ended) = (Some(result.map(|(value, _)| value)), Some(now));
+        self.result = Some(result.map(|(value, _)| value));
+        self.ended = Some(now);
     }
 }
 

@@ -1,12 +1,18 @@
 //! Lets transactions on a contested item take turns.
 //!
-//! A transaction over several shards holds its items from its prepare to its commit. Each rival that
-//! arrives meanwhile runs a whole two-phase commit in vain. So after a conflict, the router keeps a
-//! queue for that item until nobody is in it. One transaction of each router then competes for the
-//! item, and the oldest goes first.
+//! A transaction over several shards holds its items from its prepare to its commit. Each rival
+//! that arrives meanwhile runs a whole two-phase commit in vain. So after a conflict, the router
+//! keeps a queue for that *hot item* until the queue is empty. This is *contention management*: one
+//! transaction of each router competes for the item, and the others wait in the order of arrival.
 //!
-//! The queues are only advice: the shards still decide, and a transaction that has waited too long
-//! goes on without its turn. Turns are taken in the order of the items, so no two wait for each other.
+//! For example, 50 clients of one router each add to the same counter in such a transaction.
+//! Without a queue, one attempt gets the counter, and up to 49 are cancelled and repeated. With a
+//! queue, each transaction waits for those ahead of it. If each takes 10 ms, the last one waits 490
+//! ms.
+//!
+//! The queues are only advice, and the shards still decide. A transaction that has waited too long,
+//! at most a second, goes on without its turn. Turns are taken in the order of the items, so no two
+//! transactions wait for each other.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,22 +22,27 @@ use model::{CancellationReason, Key, TableId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
+/// Identifies an item by its table and its key.
 pub(super) type Item = (TableId, Key);
 
-/// The queues of a router. Each has one permit, and hands it out in the order of arrival.
+/// The queues of a router.
 #[derive(Default)]
 pub(super) struct Contention {
+    /// The queue of each hot item. It has one permit, and hands it out in the order of arrival.
     queues: Mutex<BTreeMap<Item, Arc<Semaphore>>>,
 }
 
 /// A transaction's place in the queues of its items. Dropping it lets the next ones in.
 pub(super) struct Contender<'a> {
+    /// The queues of the router.
     contention: &'a Contention,
-    /// In the order of the request.
+    /// The transaction's items, in the order of the request.
     items: Vec<Item>,
+    /// The queues that it is in, in the order in which it takes their turns.
     joined: BTreeMap<Item, Arc<Semaphore>>,
+    /// The permits of the queues in which it is the first.
     turns: Vec<OwnedSemaphorePermit>,
-    /// From then on it waits for no turn.
+    /// From this time on, it waits for no turn.
     until: Instant,
 }
 
@@ -62,7 +73,7 @@ impl Contender<'_> {
         if self.turns.len() == self.joined.len() {
             return;
         }
-        // A new queue may come before those whose turns it has.
+        // A new queue may come before those whose turns it has. Keeping them could deadlock.
         self.turns.clear();
         for queue in self.joined.values() {
             let turn = timeout_at(self.until, Arc::clone(queue).acquire_owned());
@@ -102,10 +113,11 @@ impl Drop for Contender<'_> {
         for (item, queue) in std::mem::take(&mut self.joined) {
             let mut queues = self.contention.queues.lock();
             drop(queue);
-            if queues
+            // Each contender in a queue has a reference to it, and the map has one.
+            let is_empty = queues
                 .get(&item)
-                .is_some_and(|it| Arc::strong_count(it) == 1)
-            {
+                .is_some_and(|it| Arc::strong_count(it) == 1);
+            if is_empty {
                 queues.remove(&item);
             }
         }

@@ -1,7 +1,16 @@
 //! Lets the requests of clients wait for their turn, and says what each one costs.
 //!
+//! This is the router's *admission control*. The [`Scheduler`] shares the router by work, because
+//! one request can cost a hundred times as much as another. So this module estimates a request's
+//! cost before it runs, and reports the real cost afterwards. Costs are rough microseconds of CPU
+//! time in the router and three replicas.
+//!
+//! For example, a put of 1 KiB costs 150, plus 1 for each 32 bytes: 182. It waits in the queue for
+//! the writes of its table and access key. In a batch it costs 92, so 21 such puts to one shard
+//! share a turn. If the scheduler gives no turn, the client gets `OVERLOADED`.
+//!
 //! Only operations on items wait. Administration, `status` and the later steps of a transaction
-//! never do. Costs are rough microseconds of CPU time in the router and three replicas.
+//! never do.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -25,12 +34,19 @@ const LARGE_BYTES: usize = 32 << 10;
 /// A client may have given up on an attempt that has taken this long.
 const SLOW_ATTEMPT: Duration = Duration::from_millis(500);
 
+/// The cost of a single get, without its bytes.
 const GET: u64 = 70;
+/// The same for a get that shares its request with others.
 const GET_IN_BATCH: u64 = 20;
+/// The cost of a page, without its bytes.
 const PAGE: u64 = 100;
+/// The cost of a single write, without its bytes.
 const WRITE: u64 = 150;
+/// The same for a write in a batch or a transaction.
 const WRITE_IN_BATCH: u64 = 60;
+/// Reading so many bytes adds 1 to the cost.
 const READ_BYTES_PER_UNIT: u64 = 64;
+/// Writing so many bytes adds 1 to the cost.
 const WRITTEN_BYTES_PER_UNIT: u64 = 32;
 /// A transaction holds only the cost of its items, because it mostly waits. It is charged this
 /// many times as much.
@@ -53,9 +69,11 @@ const RANKED_BYTES_PER_UNIT: u64 = 512;
 /// What all shards have done for one search.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Effort {
+    /// The number of answers from shards.
     pub(crate) answers: u64,
-    /// A number of vectors.
+    /// The number of vectors that the shards have scanned.
     pub(crate) scanned: u64,
+    /// The size of the entries that the shards have read to rank them.
     pub(crate) read_bytes: u64,
     /// A shard has stopped because its hits were too large.
     pub(crate) is_cut: bool,
@@ -64,10 +82,11 @@ pub(crate) struct Effort {
 impl Effort {
     pub(crate) fn cost(self, search: &Search) -> u64 {
         let dimensions = (search.vector.len() / size_of::<f32>()) as u64;
-        self.answers * GET_IN_BATCH
-            + (1 + self.answers) * dimensions / PREPARED_NUMBERS_PER_UNIT
-            + self.scanned * dimensions / SCANNED_NUMBERS_PER_UNIT
-            + self.read_bytes / RANKED_BYTES_PER_UNIT
+        let asking = self.answers * GET_IN_BATCH;
+        let preparing = (1 + self.answers) * dimensions / PREPARED_NUMBERS_PER_UNIT;
+        let scanning = self.scanned * dimensions / SCANNED_NUMBERS_PER_UNIT;
+        let ranking = self.read_bytes / RANKED_BYTES_PER_UNIT;
+        asking + preparing + scanning + ranking
     }
 }
 
@@ -95,12 +114,14 @@ fn estimate(subject: Subject<'_>, in_batch: bool) -> u64 {
         Subject::Page(_, _, scan, _) if scan.partition.is_none() => FIRST_SCAN,
         Subject::Page(..) | Subject::Changes(..) | Subject::TransactGet(_) => PAGE,
         Subject::Search(..) => FIRST_SEARCH,
-        Subject::TransactWrite(writes, _) => {
-            writes.iter().map(|it| written(WRITE_IN_BATCH, &it.1)).sum()
-        }
+        Subject::TransactWrite(writes, _) => writes
+            .iter()
+            .map(|(_, write)| written(WRITE_IN_BATCH, write))
+            .sum(),
     }
 }
 
+/// The queue of an operation: there is one for each table, access key and lane.
 fn flow(visit: &Visit, subject: Subject<'_>) -> Flow {
     let key = visit.key_id().map_or(0, |id| xxh3_64(id.as_bytes()));
     Flow {
@@ -109,13 +130,35 @@ fn flow(visit: &Visit, subject: Subject<'_>) -> Flow {
     }
 }
 
-/// Operations that have their turn. The router's own need none.
-pub(super) struct Admitted<'a>(Option<(&'a Visit, Lane, Turn)>);
+/// Operations that may run.
+pub(super) struct Admitted<'a> {
+    /// `None` if they run without a turn, as the router's own operations do.
+    granted: Option<Granted<'a>>,
+    /// How long they have waited in a queue.
+    pub(super) queued: Duration,
+}
+
+/// A turn that a client's request has got.
+struct Granted<'a> {
+    /// The request.
+    visit: &'a Visit,
+    /// The kind of its operations.
+    lane: Lane,
+    /// Dropping it lets the next requests in.
+    turn: Turn,
+}
 
 impl Admitted<'_> {
+    fn without_turn(queued: Duration) -> Self {
+        Self {
+            granted: None,
+            queued,
+        }
+    }
+
     /// Tells the scheduler how long the operations were on the network.
     pub(super) fn note_wire(&mut self, time: impl FnOnce() -> Option<Duration>) {
-        if let Some((_, _, turn)) = &mut self.0
+        if let Some(Granted { turn, .. }) = &mut self.granted
             && let Some(time) = time()
         {
             turn.was_on_wire(time);
@@ -124,7 +167,9 @@ impl Admitted<'_> {
 
     /// Tells the scheduler if the client has left during a slow attempt.
     pub(super) async fn check_client(&self, took: Duration) {
-        if let Some((visit, _, turn)) = self.0.as_ref().filter(|_| took >= SLOW_ATTEMPT) {
+        if took >= SLOW_ATTEMPT
+            && let Some(Granted { visit, turn, .. }) = &self.granted
+        {
             Box::pin(turn.check_client(&visit.applicant)).await;
         }
     }
@@ -132,7 +177,12 @@ impl Admitted<'_> {
     /// Charges what the operations have really cost. A large read keeps its turn while its answer is
     /// encoded.
     pub(super) fn end<T>(self, subjects: &[Subject<'_>], results: &[Attempted<T>]) {
-        let Some((visit, lane, mut turn)) = self.0 else {
+        let Some(Granted {
+            visit,
+            lane,
+            mut turn,
+        }) = self.granted
+        else {
             return;
         };
         turn.end(results.iter().any(Result::is_ok));
@@ -142,23 +192,25 @@ impl Admitted<'_> {
             Lane::Get | Lane::BatchGet => GET_IN_BATCH,
             _ => PAGE,
         };
-        let (mut cost, mut read_bytes, mut is_known) = (0, 0, false);
+        let mut cost = 0;
+        let mut read_bytes = 0;
+        let mut is_known = false;
         for (&subject, result) in subjects.iter().zip(results) {
-            let used = result.as_ref().ok().map(|(_, used)| used);
-            let sized = used.filter(|it| it.failure.is_none());
-            let sized = sized.and_then(|it| Some((it.item_bytes?, it.more_work)));
-            is_known |= sized.is_some();
-            cost += match (subject, sized) {
-                (_, None) => estimate(subject, in_batch),
-                // Only some responses tell the size of an updated item.
-                (Subject::Write(..), Some((bytes, _))) => {
-                    WRITE + bytes as u64 / WRITTEN_BYTES_PER_UNIT
-                }
-                (_, Some((bytes, work))) => {
+            if let Ok((_, used)) = result
+                && used.failure.is_none()
+                && let Some(bytes) = used.item_bytes
+            {
+                is_known = true;
+                if matches!(subject, Subject::Write(..)) {
+                    cost += WRITE + bytes as u64 / WRITTEN_BYTES_PER_UNIT;
+                } else {
                     read_bytes += bytes;
-                    read + work + bytes as u64 / READ_BYTES_PER_UNIT
+                    cost += read + used.more_work + bytes as u64 / READ_BYTES_PER_UNIT;
                 }
-            };
+            } else {
+                // Only some responses tell the size of an updated item, and no failure does.
+                cost += estimate(subject, in_batch);
+            }
         }
         if is_known {
             turn.charge(cost);
@@ -209,7 +261,9 @@ impl Database {
         call: Call<'_>,
         subjects: impl Iterator<Item = Subject<'a>>,
     ) -> usize {
-        let (mut cost, mut read) = (0, None);
+        let mut cost = 0;
+        // All reads of a part have the same cost, so the scheduler is asked once.
+        let mut read = None;
         let fitting = subjects.take_while(|&subject| {
             cost += match subject.uses() {
                 Use::Read => *read.get_or_insert_with(|| {
@@ -224,35 +278,45 @@ impl Database {
         fitting.count().max(1)
     }
 
-    /// Waits until the operations of a part may run, and says how long that took. Fails with
-    /// `OVERLOADED` after seconds, or if the client leaves before the request's first turn.
+    /// Waits until the operations of a part may run. Fails with `OVERLOADED` after seconds, or if
+    /// the client leaves before the request's first turn.
     pub(super) async fn turn<'a>(
         &self,
         call: Call<'a>,
         subjects: &[Subject<'_>],
-    ) -> Result<(Admitted<'a>, Duration), Error> {
-        let (Some(visit), Some(&first)) = (call.caller.visit(), subjects.first()) else {
-            return Ok((Admitted(None), Duration::ZERO));
+    ) -> Result<Admitted<'a>, Error> {
+        let Some(visit) = call.caller.visit() else {
+            return Ok(Admitted::without_turn(Duration::ZERO));
         };
+        let Some(&first) = subjects.first() else {
+            return Ok(Admitted::without_turn(Duration::ZERO));
+        };
+        // The request must not wait behind the turn that its last large read has kept.
         visit.reads.lock().turn = None;
-        let (table, in_batch) = (first.table(), visit.operation.is_batch());
+        let table = first.table();
+        let in_batch = visit.operation.is_batch();
         let sum = subjects.iter().map(|&it| estimate(it, in_batch)).sum();
-        let (scheduler, flow) = (self.scheduler(), flow(visit, first));
-        let (lane, count) = (flow.lane, subjects.len() as u64);
+        let scheduler = self.scheduler();
+        let flow = flow(visit, first);
+        let lane = flow.lane;
+        let count = subjects.len() as u64;
         let cost = match first.uses() {
             Use::Read if count == 1 => Cost::Usual(sum),
             Use::Read => Cost::Known(scheduler.usual_cost(flow).map_or(sum, |it| it * count)),
             Use::Write => Cost::Known(sum),
         };
-        let (mut turn, mut queued) = (scheduler.try_turn(flow, cost), Duration::ZERO);
+        let mut turn = scheduler.try_turn(flow, cost);
+        let mut queued = Duration::ZERO;
         if turn.is_none() {
-            // The wait must leave the time that a transaction needs.
-            let least = self.options.timing.transactions.least;
-            let earlier = call.deadline.checked_sub(least);
-            let deadline = earlier
-                .filter(|_| lane == Lane::Transaction)
-                .unwrap_or(call.deadline);
-            let (begun, place) = (Instant::now(), self.place(first).unwrap_or(0));
+            let deadline = if lane == Lane::Transaction {
+                // The wait must leave the time that a transaction needs.
+                let least = self.options.timing.transactions.least;
+                call.deadline.checked_sub(least).unwrap_or(call.deadline)
+            } else {
+                call.deadline
+            };
+            let begun = Instant::now();
+            let place = self.place(first).unwrap_or(0);
             turn = Box::pin(scheduler.turn(&visit.applicant, flow, cost, place, deadline)).await;
             queued = begun.elapsed();
             visit.queued(queued * subjects.len() as u32);
@@ -263,7 +327,7 @@ impl Database {
                 Subject::TransactWrite(_, (client, token))
                     if self.transactions.knows_token(client, token) =>
                 {
-                    Ok((Admitted(None), queued))
+                    Ok(Admitted::without_turn(queued))
                 }
                 _ => Err(too_many(table)),
             };
@@ -275,7 +339,10 @@ impl Database {
         } else if lane == Lane::BatchGet {
             turn.share_among(count);
         }
-        Ok((Admitted(Some((visit, lane, turn))), queued))
+        Ok(Admitted {
+            granted: Some(Granted { visit, lane, turn }),
+            queued,
+        })
     }
 
     /// A number for the shard of an item. The shards of one leader have neighbouring numbers.
@@ -287,7 +354,8 @@ impl Database {
             table: table.id,
             number,
         });
-        Some(leader.map_or(0, |node| node.0 << 32) | u64::from(number))
+        let leader_bits = leader.map_or(0, |node| node.0 << 32);
+        Some(leader_bits | u64::from(number))
     }
 }
 
