@@ -208,7 +208,7 @@ impl Admitted<'_> {
                     cost += read + used.more_work + bytes as u64 / READ_BYTES_PER_UNIT;
                 }
             } else {
-                // Only some responses tell the size of an updated item, and no failure does.
+                // It has failed, or its response does not tell the size of the updated item.
                 cost += estimate(subject, in_batch);
             }
         }
