@@ -32,9 +32,9 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
 use crate::runtime::Workers;
-use crate::snapshot::Pace;
+use crate::snapshot::SnapshotPace;
+use crate::stalls::Check;
 use crate::upkeep::Links;
-use crate::upkeep::stalls::Check;
 use crate::worker::{ApplyJob, CheckResult};
 
 /// A step reads at most so many bytes.
@@ -167,7 +167,7 @@ impl ContentChecks {
         mut verifier: Verifier,
         priority: Priority,
     ) -> Result<Verified, SnapshotError> {
-        let (scheduler, mut pace) = (&self.links.scheduler, Pace::new());
+        let (scheduler, mut pace) = (&self.links.scheduler, SnapshotPace::new());
         while !verifier.is_done() {
             let _slice = match priority {
                 Priority::Repair => pace.slice(scheduler).await,
@@ -182,7 +182,7 @@ impl ContentChecks {
         Ok(verifier.finish())
     }
 
-    /// Shows that the checks with this priority have not [stalled](crate::upkeep::stalls).
+    /// Shows that the checks with this priority have not [stalled](crate::stalls).
     fn note_step(&self, priority: Priority) {
         let check = match priority {
             Priority::Repair => Check::ContentAfterDamage,

@@ -17,6 +17,9 @@
 //! | [`runtime`] | the stages and their threads |
 //! | [`node`] | the data directory, the registration, creating and destroying replicas |
 //! | `tasks`, `quarantine`, `settings` | requests to [`node`] from the network, the replicas that it has quarantined, and the settings of its tables |
+//! | [`replica_readers`] | reads that bypass the workers |
+//! | `upkeep` | the leaders' background work for indexes, streams and TTL |
+//! | `board`, `stalls`, `stream_reads`, `tables` | what that work shares with the other parts |
 //! | `splits` | what these parts share about the split of a shard |
 //! | `searches` | the threads and the memory of vector searches |
 //! | [`metrics`], [`disk_use`] | numbers for monitoring, and whether the disk limits the node |
@@ -34,6 +37,7 @@ mod mutant;
 
 pub mod admission;
 pub mod applier;
+mod board;
 mod content;
 mod damage;
 pub mod device;
@@ -48,6 +52,7 @@ pub mod operation;
 pub mod options;
 pub mod peers;
 mod quarantine;
+mod read_error;
 pub mod replica_readers;
 pub mod runtime;
 mod scope;
@@ -57,6 +62,9 @@ pub mod service;
 mod settings;
 pub mod snapshot;
 mod splits;
+mod stalls;
+mod stream_reads;
+mod tables;
 mod tasks;
 #[cfg(test)]
 mod testing;

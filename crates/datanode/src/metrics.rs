@@ -13,12 +13,12 @@ use raft::Role;
 use storage::disk::Space;
 use tokio::time::timeout;
 
+use crate::board::Board;
 use crate::device::Storage;
 use crate::disk_use::DiskUse;
 use crate::quarantine::Quarantine;
 use crate::runtime::Workers;
-use crate::upkeep::Tables;
-use crate::upkeep::board::Board;
+use crate::tables::Tables;
 use crate::worker::ReplicaStatus;
 
 /// How long to wait for the workers and for the disk. A node that hangs must still report the rest.

@@ -17,12 +17,12 @@ use model::{
     TableId, Undecided, limits,
 };
 use raft::Index;
-use storage::Fault;
 
+use crate::board::Board;
 use crate::operation::ShardResult;
+use crate::read_error::unreadable;
 use crate::searches::Searches;
 use crate::splits::Splits;
-use crate::upkeep::board::Board;
 use crate::worker::{DataAge, not_hosted, stopped, withdrawn};
 use shard::{Items, ReadError, ReadHandle, Retired, StateMachine};
 
@@ -522,27 +522,6 @@ pub fn page(items: Result<Items, ReadError>, read: &Read) -> ShardResult {
         }
     };
     response.map_err(|error| unreadable(&error))
-}
-
-pub(crate) fn unreadable(error: &ReadError) -> Error {
-    match error {
-        ReadError::NotThere(_) => not_hosted(),
-        ReadError::NoVector => Error::invalid("vector", error),
-        ReadError::NoIndex | ReadError::Replaced => {
-            Error::new(Reason::NoLeader, format!("{error}: retry"))
-        }
-        ReadError::NoAncestor(_) => Error::invalid("shard", error),
-        ReadError::TooLarge => Error::invalid("keys", format!("{error}: ask for fewer keys")),
-        ReadError::Filter(error) => Error::invalid("filter", error),
-        ReadError::Store(error) => {
-            let message = format!("the replica's data can't be read: {error}");
-            match error.fault() {
-                Fault::Damage => Error::new(Reason::Corruption, message).unreadable(),
-                Fault::Refused => Error::new(Reason::NoLeader, message).unreadable(),
-                Fault::Shortage => Error::new(Reason::NoLeader, message),
-            }
-        }
-    }
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ use watchdog::tasks::spawn_owned_on;
 
 use crate::admission::overloaded;
 use crate::operation::{Reply, ShardResult};
-use crate::replica_readers::unreadable;
+use crate::read_error::unreadable;
 use crate::worker::cancelled;
 
 /// Some threads wait for the disk.

@@ -26,7 +26,7 @@ struct Reported {
 }
 
 impl Settings {
-    pub(crate) fn set(&self, records: Arc<Records>, listed: &crate::upkeep::TableMap) {
+    pub(crate) fn set(&self, records: Arc<Records>, listed: &crate::tables::TableMap) {
         let outdated = records.iter().filter_map(|(id, record)| {
             (listed.get(id)?.settings_version < record.version).then_some(*id)
         });

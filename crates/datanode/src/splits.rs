@@ -14,7 +14,7 @@ use storage::meta::ReplicaRecord;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::upkeep::Tables;
+use crate::tables::Tables;
 
 /// See the [module](self).
 #[derive(Default)]

@@ -7,6 +7,8 @@
 //! | `roll` | closes the shards of a stream by age |
 //! | `expiry` | searches for expired items, and deletes them as fast as the change log's readers allow |
 //!
+//! They reach shards, disks and other nodes through `links`. `inspection` notices a task that has stopped.
+//!
 //! These tasks only read the applied state and send [commands](model::Upkeep). The shards decide
 //! what a command does, and every command may be repeated or late. So a task can end at any moment,
 //! and does no harm on a node that no longer leads.
@@ -21,15 +23,13 @@
 //! | the wall clock is set, a shortage of space begins or ends, or a shard is recovered | all |
 //! | a minute has passed | all, a few at a time, so that a missed event could only delay work |
 
-pub(crate) mod board;
 mod census;
 mod expiry;
 mod feed;
+mod inspection;
 mod links;
 mod roll;
 mod settle;
-pub(crate) mod stalls;
-mod stream_reads;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -47,8 +47,9 @@ use watchdog::tasks::{restarting, surviving};
 use self::census::Census;
 use self::expiry::Searches;
 use self::feed::Feeder;
-pub(crate) use self::links::{Limits as FeedLimits, Links, TableMap, Tables};
-use self::stalls::Check;
+pub(crate) use self::links::{Limits as FeedLimits, Links};
+use crate::stalls::Check;
+use crate::tables::Tables;
 
 /// What `status` calls these tasks.
 pub(crate) const TASK: &str = "indexes, streams and TTL";

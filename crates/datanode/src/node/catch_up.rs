@@ -25,7 +25,7 @@ use tokio::time::{Instant, sleep};
 use crate::health::Health;
 use crate::metrics::MetricsSource;
 use crate::splits::has_place;
-use crate::upkeep::TableMap;
+use crate::tables::TableMap;
 use crate::worker::ReplicaStatus;
 
 /// Twice as long as the name server of Kubernetes keeps an old address.

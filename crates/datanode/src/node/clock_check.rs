@@ -23,8 +23,8 @@ use rpc::ConnectionPool;
 
 use crate::replica_readers::ReplicaReaders;
 use crate::runtime::Workers;
-use crate::upkeep::Tables;
-use crate::upkeep::stalls::Check;
+use crate::stalls::Check;
+use crate::tables::Tables;
 use crate::worker::Input;
 
 /// The number of nodes that a node asks, whatever the size of the cluster.

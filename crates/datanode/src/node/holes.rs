@@ -17,7 +17,7 @@ use super::replicas::SharedReplicas;
 use crate::replica_readers::ReplicaReaders;
 use crate::runtime::Workers;
 use crate::snapshot::Receiver;
-use crate::upkeep::stalls::Check;
+use crate::stalls::Check;
 use crate::worker::Input;
 
 /// The shortest and the longest pause between two looks.

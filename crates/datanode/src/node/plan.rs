@@ -38,7 +38,7 @@ use model::split::{is_within, parent};
 use model::{CollectTree as _, Fate, NodeId, Shard, ShardId, TableId, TableState};
 
 use crate::scope::Scope;
-use crate::upkeep::TableMap;
+use crate::tables::TableMap;
 
 /// What the coordination store says.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -39,8 +39,8 @@ use crate::peers::Peers;
 use crate::replica_readers::ReplicaReaders;
 use crate::runtime::Workers;
 use crate::scope::Scope;
+use crate::tables::Tables;
 use crate::tasks::Task;
-use crate::upkeep::Tables;
 use crate::worker::Input;
 
 /// Pause after a failure before the next attempt.

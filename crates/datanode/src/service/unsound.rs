@@ -8,7 +8,8 @@ use api::Error;
 use model::Operation;
 
 use crate::operation::Request;
-use crate::replica_readers::{self, ReplicaReaders};
+use crate::read_error::unreadable;
+use crate::replica_readers::ReplicaReaders;
 use crate::runtime::Workers;
 use crate::worker::Input;
 
@@ -25,5 +26,5 @@ fn first_error(readers: &ReplicaReaders, request: &Request) -> Option<Error> {
         return None;
     };
     let error = readers.get(request.shard)?.try_reads(command).err()?;
-    Some(replica_readers::unreadable(&error)).filter(Error::is_unreadable)
+    Some(unreadable(&error)).filter(Error::is_unreadable)
 }

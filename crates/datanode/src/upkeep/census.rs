@@ -7,7 +7,8 @@ use std::sync::atomic::Ordering;
 use model::{Feed, IndexFault, Progress, ShardId};
 use shard::Configured;
 
-use super::links::{Links, TableMap};
+use super::links::Links;
+use crate::tables::TableMap;
 
 /// See the [module](self).
 #[derive(Default)]

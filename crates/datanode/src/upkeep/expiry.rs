@@ -34,9 +34,9 @@ use self::pacer::Pacer;
 pub(super) use self::pacer::has_readers;
 use self::pass::Pass;
 use self::triggers::Triggers;
-use super::board::wait_for_news;
 use super::links::Links;
-use super::stalls::SearchState;
+use crate::board::wait_for_news;
+use crate::stalls::SearchState;
 
 /// A page ends with this many expired items, or this many bytes.
 const PAGE: (usize, usize) = (64, 256 << 10);
@@ -53,7 +53,7 @@ const THROTTLE_PAUSE: Duration = Duration::from_millis(100);
 /// If no item of a shard has the attribute, it rests this many times as long. So tables that don't
 /// use their attribute cost next to nothing.
 const IDLE_FACTOR: u32 = 20;
-/// A rest counts as one step in this time, so that it is not taken for a [stall](super::stalls).
+/// A rest counts as one step in this time, so that it is not taken for a [stall](crate::stalls).
 const REST_STEP: Duration = Duration::from_secs(30);
 
 /// What the searches of a node share.

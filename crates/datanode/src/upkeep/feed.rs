@@ -25,8 +25,8 @@ use rpc::hooks::TestHooks;
 use shard::{Configured, IndexSum, ReadHandle};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::board::wait_for_news;
 use super::links::Links;
+use crate::board::wait_for_news;
 
 /// The maximum number of changes in a round.
 const ROUND_CHANGES: usize = 4096;

@@ -11,13 +11,14 @@ use std::time::Duration;
 use api::internal::{self, DescribeRequest, DescribeResponse, StreamRead};
 use environment::{Clock, Offload, Scheduler, join_all};
 use locks::{Mutex, watch};
-use model::{Command, EncodedCommand, NodeId, Operation, ShardId, Table, TableId, Upkeep};
+use model::{Command, EncodedCommand, NodeId, Operation, ShardId, TableId, Upkeep};
 use rpc::{Answer, ConnectionPool, Outcome};
 use shard::ReadError;
 use tokio::time::{Instant, sleep, timeout_at};
 
 pub(crate) use self::limits::Limits;
 use crate::replica_readers::ReplicaReaders;
+use crate::tables::Tables;
 use crate::tuning::Tuning;
 
 /// The time limit of one small request.
@@ -26,11 +27,6 @@ const ATTEMPT: Duration = Duration::from_secs(2);
 const CLOCKS_AGREE_MILLIS: u64 = 60_000;
 /// For this long, what another node has told is not asked for again.
 const TOLD_LASTS: Duration = Duration::from_secs(5);
-
-/// The tables in ZooKeeper, as the node has last read them.
-pub(crate) type Tables = Arc<TableMap>;
-/// A record is shared until it changes.
-pub(crate) type TableMap = BTreeMap<TableId, Arc<Table>>;
 
 /// What a node tells about itself.
 #[derive(Clone, Copy)]

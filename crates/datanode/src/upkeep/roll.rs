@@ -10,8 +10,8 @@ use shard::ReadHandle;
 use shard::links::until_due;
 use tokio::time::sleep;
 
-use super::board::wait_for_news;
 use super::links::Links;
+use crate::board::wait_for_news;
 
 /// The pause between two attempts. It is below the shortest age.
 const PAUSE: Duration = Duration::from_millis(500);

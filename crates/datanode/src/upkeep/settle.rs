@@ -16,9 +16,9 @@ use model::{Consumer, Progress, ShardId, Upkeep};
 use shard::ReadHandle;
 use tokio::time::{Instant, sleep};
 
-use super::board::wait_for_news;
 use super::feed::Feeder;
 use super::links::Links;
+use crate::board::wait_for_news;
 
 /// The pause between two commands, which costs a log entry each.
 const PAUSE: Duration = Duration::from_millis(500);

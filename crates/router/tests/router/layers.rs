@@ -1,4 +1,5 @@
-//! Keeps the layers of the router, and of the data node's worker: none names a module above it.
+//! Keeps the layers of the router, the data node, its worker and its upkeep: none names a module
+//! above it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,7 +12,7 @@ struct Layers {
     root: &'static str,
     /// The modules of each layer, from the bottom up.
     modules: &'static [&'static [&'static str]],
-    /// The modules that put the layers together.
+    /// The modules that put the layers together, as paths below the folder.
     assembly: &'static [&'static str],
 }
 
@@ -61,6 +62,64 @@ const WORKER: Layers = Layers {
     assembly: &["tests"],
 };
 
+const DATA_NODE: Layers = Layers {
+    folder: "../datanode/src",
+    root: "crate::",
+    modules: &[
+        // The decisions, with the operations and messages that they are about.
+        &[
+            "admission",
+            "failure",
+            "operation",
+            "tuning",
+            "wire",
+            "worker",
+        ],
+        &["damage", "read_error", "stalls", "stream_reads", "tables"],
+        &["board"],
+        &["splits"],
+        &["searches"],
+        &["replica_readers"],
+        &["upkeep"],
+    ],
+    assembly: &[
+        "applier",
+        "content",
+        "device",
+        "disk_use",
+        "forward",
+        "health",
+        "lib",
+        "log_writer",
+        "metrics",
+        "node",
+        "options",
+        "peers",
+        "quarantine",
+        "runtime",
+        "scope",
+        "senders",
+        "service",
+        "settings",
+        "snapshot",
+        "tasks",
+        "testing",
+        "worker/tests",
+    ],
+};
+
+const UPKEEP: Layers = Layers {
+    folder: "../datanode/src/upkeep",
+    root: "crate::upkeep::",
+    modules: &[
+        &["links"],
+        &["census", "feed", "inspection", "roll"],
+        &["settle"],
+        &["expiry"],
+    ],
+    assembly: &[],
+};
+
 fn files(path: &Path) -> Vec<PathBuf> {
     match fs::read_dir(path) {
         Ok(entries) => entries.flat_map(|it| files(&it.unwrap().path())).collect(),
@@ -72,9 +131,10 @@ fn files(path: &Path) -> Vec<PathBuf> {
 /// below `root`. Comments may link to anything.
 fn upward<'a>(code: &'a str, root: &str, depth: usize, allowed: &[&str]) -> Vec<&'a str> {
     let is_allowed = |path: &str| {
-        allowed
-            .iter()
-            .any(|it| path.starts_with(&format!("{it}::")))
+        // The second form ends a visibility, as in `pub(in crate::upkeep)`.
+        let begins_with = |module| [format!("{module}::"), format!("{module})")];
+        let mut beginnings = allowed.iter().flat_map(begins_with);
+        beginnings.any(|it| path.starts_with(&it))
     };
     let mut in_tests = false;
     let is_upward = |line: &&str| {
@@ -92,11 +152,12 @@ fn check(layers: &Layers) {
     let mut found = Vec::new();
     for file in files(&source) {
         let module = file.strip_prefix(&source).unwrap().with_extension("");
-        let top = module.iter().next().unwrap().to_str().unwrap();
-        let Some(layer) = layers.modules.iter().position(|it| it.contains(&top)) else {
-            assert!(layers.assembly.contains(&top), "{top} belongs into a layer");
+        if layers.assembly.iter().any(|it| module.starts_with(it)) {
             continue;
-        };
+        }
+        let top = module.iter().next().unwrap().to_str().unwrap();
+        let layer = layers.modules.iter().position(|it| it.contains(&top));
+        let layer = layer.unwrap_or_else(|| panic!("{top} belongs into a layer"));
         let code = fs::read_to_string(&file).unwrap();
         let allowed = layers.modules[..=layer].concat();
         let lines = upward(&code, layers.root, module.iter().count(), &allowed);
@@ -113,6 +174,16 @@ fn no_layer_of_the_router_uses_one_above_it() {
 #[test]
 fn no_layer_of_the_worker_uses_one_above_it() {
     check(&WORKER);
+}
+
+#[test]
+fn no_layer_of_the_data_node_uses_one_above_it() {
+    check(&DATA_NODE);
+}
+
+#[test]
+fn no_layer_of_the_upkeep_uses_one_above_it() {
+    check(&UPKEEP);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use storage::keys;
 use storage::state::{Finding, Soundness};
 
 use crate::damage::{self, Damage};
-use crate::upkeep::TableMap;
+use crate::tables::TableMap;
 
 const OWN_KEYS: &str = "the node's own records are damaged, so it will not start again: drain \
                         it, and then start it with an empty directory";

@@ -10,7 +10,7 @@ use storage::state::Batch;
 use super::Replicas;
 use crate::scope::Scope;
 use crate::settings::{Records, is_news};
-use crate::upkeep::TableMap;
+use crate::tables::TableMap;
 
 impl Replicas {
     pub(super) fn settings_of(&self, table: TableId) -> Option<&SettingsRecord> {

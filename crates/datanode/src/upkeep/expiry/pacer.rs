@@ -17,7 +17,7 @@
 //! |---|---|
 //! | an archive | the shard's state |
 //! | a [trigger](super::triggers) | ZooKeeper |
-//! | any other consumer of the stream | the [recent reads](crate::upkeep::stream_reads) of all replicas |
+//! | any other consumer of the stream | the [recent reads](crate::stream_reads) of all replicas |
 //!
 //! So a new leader finds the same readers. Only [the limits of the wait](super::wave) begin anew.
 
@@ -31,8 +31,8 @@ use tokio::time::{Instant, sleep};
 
 use super::Search;
 use super::wave::{Cursor, Reader, Wave};
+use crate::stream_reads::Reads;
 use crate::upkeep::settle::least_limit;
-use crate::upkeep::stream_reads::Reads;
 
 /// A credit lapses after this time, because clients write too, and readers come.
 const CREDIT_LASTS: Duration = Duration::from_millis(500);

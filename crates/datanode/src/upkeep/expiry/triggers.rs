@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout};
 
 use super::wave::{Cursor, Reader};
-use crate::upkeep::board::Board;
+use crate::board::Board;
 
 /// The shards of a node share the list for this long. A new trigger shows as a consumer meanwhile.
 const LIST_KNOWN: Duration = Duration::from_secs(5);

@@ -29,10 +29,10 @@ struct Served {
 
 /// The recent reads of one shard, by the position after which they have begun.
 #[derive(Default)]
-pub(super) struct Reads(BTreeMap<u64, Served>);
+pub(crate) struct Reads(BTreeMap<u64, Served>);
 
 impl Reads {
-    pub(super) fn add(&mut self, read: StreamRead, now_millis: u64) {
+    pub(crate) fn add(&mut self, read: StreamRead, now_millis: u64) {
         let until_millis = now_millis + read.left_millis.min(RECENT_MILLIS);
         let served = self.0.entry(read.after).or_default();
         served.reached = served.reached.max(read.reached).max(read.after);
@@ -40,7 +40,7 @@ impl Reads {
     }
 
     /// The oldest reads go first, so none outlasts the one that continues it.
-    pub(super) fn forget_old(&mut self, now_millis: u64) {
+    pub(crate) fn forget_old(&mut self, now_millis: u64) {
         let mut limit = now_millis;
         if let Some(last) = self.0.len().checked_sub(MAX_READS + 1) {
             let mut times: Vec<_> = self.0.values().map(|it| it.until_millis).collect();
@@ -50,7 +50,7 @@ impl Reads {
     }
 
     /// The positions up to which the readers have read.
-    pub(super) fn positions(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn positions(&self) -> impl Iterator<Item = u64> {
         let last_reads = self.0.iter().filter(|&(&after, served)| {
             // A router may pass on only the beginning of a page.
             let mut next = self.0.range((Excluded(after), Included(served.reached)));
@@ -104,7 +104,7 @@ impl StreamReads {
         recent.collect()
     }
 
-    pub(super) fn forget_old(&self, now_millis: u64) {
+    pub(crate) fn forget_old(&self, now_millis: u64) {
         self.0.lock().retain(|_, reads| {
             reads.forget_old(now_millis);
             !reads.0.is_empty()

@@ -21,10 +21,6 @@ use locks::Mutex;
 use model::{CollectTree as _, ShardId, TableId};
 use tokio::time::Instant;
 
-use super::links::Links;
-
-/// Readers of the troubles share one look for this long.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// The time between two looks counts only up to this, because the process may have been paused.
 const LONGEST_GAP: Duration = Duration::from_secs(15);
 /// A search or a check has stalled after this time without a step.
@@ -57,7 +53,7 @@ impl Check {
         Self::ContentAfterDamage,
     ];
 
-    fn subject(self) -> &'static str {
+    pub(crate) fn subject(self) -> &'static str {
         match self {
             Self::Upkeep => "indexes, streams and TTL",
             Self::Space => "free space",
@@ -78,12 +74,12 @@ impl Check {
 
 /// How far the task has come that searches a shard for expired items.
 #[derive(Default)]
-pub(super) struct SearchState {
-    pub(super) steps: u64,
+pub(crate) struct SearchState {
+    pub(crate) steps: u64,
     /// The shard's LSN when the last search began. `None` before the first one has ended.
-    pub(super) searched_lsn: Option<u64>,
+    pub(crate) searched_lsn: Option<u64>,
     /// When the first item that it has seen may be deleted, on the wall clock.
-    pub(super) due_millis: Option<u64>,
+    pub(crate) due_millis: Option<u64>,
     waits: Option<Waits>,
 }
 
@@ -97,7 +93,7 @@ struct Waits {
 
 impl SearchState {
     /// A pause for a reader is on purpose, so it counts as a step.
-    pub(super) fn note_wait(&mut self, reader: String, pause: Duration) {
+    pub(crate) fn note_wait(&mut self, reader: String, pause: Duration) {
         self.steps += 1;
         self.waits = Some(Waits {
             reader,
@@ -122,8 +118,9 @@ impl SearchState {
     }
 }
 
+/// Background work that can be due.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Work {
+pub(crate) enum Work {
     Feed { shard: ShardId, index: TableId },
     Search(ShardId),
     Check(Check),
@@ -143,10 +140,10 @@ struct Seen {
 
 /// The longest standstills.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Findings {
-    index: Option<(TableId, Duration)>,
-    search: Duration,
-    checks: Vec<Check>,
+pub(crate) struct Findings {
+    pub(crate) index: Option<(TableId, Duration)>,
+    pub(crate) search: Duration,
+    pub(crate) checks: Vec<Check>,
 }
 
 impl Seen {
@@ -184,19 +181,31 @@ pub(crate) struct Lags {
     pub(crate) expiry: Duration,
 }
 
+/// Looks at a running node. The board lies below the node's replicas, so it reaches them only
+/// through this trait. `upkeep/inspection.rs` implements it.
+pub(crate) trait Inspector: Send + Sync {
+    /// See [`Stalls::lags`].
+    fn lags(&self, now: Now) -> Lags;
+    /// See [`Stalls::troubles`].
+    fn stall_troubles(&self) -> Vec<String>;
+    /// See [`Stalls::trouble_of_node`].
+    fn trouble_of_node(&self) -> String;
+}
+
 /// See the [module](self).
 #[derive(Default)]
 pub(crate) struct Stalls {
     /// Readers outlive the node, and must not keep its store open.
-    links: Mutex<Weak<Links>>,
+    inspector: Mutex<Option<Weak<dyn Inspector>>>,
     steps: [AtomicU64; Check::ALL.len()],
     searches: Mutex<BTreeMap<ShardId, Weak<Mutex<SearchState>>>>,
     seen: Mutex<Seen>,
 }
 
 impl Stalls {
-    pub(super) fn attach(&self, links: &Arc<Links>) {
-        *self.links.lock() = Arc::downgrade(links);
+    pub(crate) fn attach(&self, inspector: &Arc<impl Inspector + 'static>) {
+        let weak = Arc::downgrade(inspector);
+        *self.inspector.lock() = Some(weak as Weak<dyn Inspector>);
     }
 
     /// Notes that a check has advanced, or has nothing to do.
@@ -205,134 +214,68 @@ impl Stalls {
     }
 
     /// The state counts until its task drops it.
-    pub(super) fn add_search(&self, shard: ShardId) -> Arc<Mutex<SearchState>> {
+    pub(crate) fn add_search(&self, shard: ShardId) -> Arc<Mutex<SearchState>> {
         let state = Arc::default();
         self.searches.lock().insert(shard, Arc::downgrade(&state));
         state
     }
 
+    /// How far indexes and TTL are behind. A node that is down leads no shard, so it has no lags.
     pub(crate) fn lags(&self, now: Now) -> Lags {
-        let Some(links) = self.links() else {
-            return Lags::default();
-        };
-        let found = self.look(&links, Duration::ZERO);
-        let overdue = links.readers.board().expiry_overdue(now.monotonic_millis);
-        Lags {
-            index: most_behind(&links, &found, now).map_or(Duration::ZERO, |(_, lag)| lag),
-            expiry: overdue.max(found.search),
-        }
+        self.inspector().map(|it| it.lags(now)).unwrap_or_default()
     }
 
     /// Names an index that is far behind, a reader that TTL waits for, and the checks that have stalled.
     pub(crate) fn troubles(&self) -> Vec<String> {
-        let mut troubles = Vec::new();
-        let Some(links) = self.links() else {
-            return troubles;
-        };
-        let found = self.look(&links, LOOK_EVERY);
-        let tables = links.tables.borrow().clone();
-        if let Some((index, lag)) = most_behind(&links, &found, links.clock.now())
-            && lag > Duration::from_millis(links.tuning.index_lag_millis)
-            && let Some(index) = tables.get(&index)
-        {
-            troubles.push(format!(
-                "an index is {} s behind its table: see describe-table {}",
-                lag.as_secs(),
-                index.name
-            ));
-        }
-        if let Some((table, reader)) = self.awaited_reader()
-            && let Some(table) = tables.get(&table)
-        {
-            troubles.push(format!(
-                "TTL of table {} waits for {reader}: if that lasts, check it or give the change logs more space",
-                table.name
-            ));
-        }
-        for check in found.checks {
-            troubles.push(format!(
-                "the check of {} has stalled: restart the node if that lasts",
-                check.subject()
-            ));
-        }
-        troubles
+        let inspector = self.inspector();
+        inspector.map(|it| it.stall_troubles()).unwrap_or_default()
     }
 
     /// All troubles of the node, for a reader that can't hold its replicas. `None` while it is down.
     pub(crate) fn trouble_of_node(&self) -> Option<String> {
-        Some(self.links()?.readers.trouble())
+        Some(self.inspector()?.trouble_of_node())
     }
 
-    fn awaited_reader(&self) -> Option<(TableId, String)> {
+    fn inspector(&self) -> Option<Arc<dyn Inspector>> {
+        self.inspector.lock().as_ref()?.upgrade()
+    }
+
+    /// A table whose TTL waits for a reader of its change log, and that reader's name.
+    pub(crate) fn awaited_reader(&self) -> Option<(TableId, String)> {
         self.searches.lock().iter().find_map(|(shard, state)| {
             let reader = state.upgrade()?.lock().awaited_reader()?;
             Some((shard.table, reader))
         })
     }
 
-    fn links(&self) -> Option<Arc<Links>> {
-        self.links.lock().upgrade()
-    }
-
-    /// Looks again, unless the last look is younger than `max_age`.
-    fn look(&self, links: &Links, max_age: Duration) -> Findings {
+    /// Looks again, unless the last look is younger than `max_age`. `shard_work` lists the work of
+    /// shards that is due, with its positions.
+    pub(crate) fn look(
+        &self,
+        max_age: Duration,
+        shard_work: impl FnOnce() -> Vec<(Work, u64)>,
+    ) -> Findings {
         let looked_at = self.seen.lock().at;
         if looked_at.is_none_or(|at| at.elapsed() >= max_age) {
-            let positions = self.positions(links);
-            self.seen.lock().update(positions, Instant::now());
+            let steps = |check: Check| self.steps[check as usize].load(Ordering::Relaxed);
+            let mut due = Vec::from(Check::ALL.map(|check| (Work::Check(check), steps(check))));
+            self.searches.lock().retain(|_, it| it.strong_count() > 0);
+            due.extend(shard_work());
+            self.seen.lock().update(due, Instant::now());
         }
         self.seen.lock().findings()
     }
 
-    fn positions(&self, links: &Links) -> Vec<(Work, u64)> {
-        let steps = |check: Check| self.steps[check as usize].load(Ordering::Relaxed);
-        let mut due = Vec::from(Check::ALL.map(|check| (Work::Check(check), steps(check))));
-        self.searches.lock().retain(|_, it| it.strong_count() > 0);
-        let hooks = links.tuning.hooks.as_ref();
-        let may_search = hooks.is_none_or(|it| it.expiry_delay().is_some());
-        let wall_millis = links.clock.now().wall_millis;
-        let tables = links.tables.borrow().clone();
-        for table in tables.values() {
-            let expires = may_search && table.features.expiry.is_some();
-            if !expires && table.features.index_tables().next().is_none() {
-                continue;
-            }
-            for reader in links.readers.led_of(table.id, links.node) {
-                let shard = reader.shard();
-                if expires {
-                    let position = self.search_position(shard, reader.last_lsn().0, wall_millis);
-                    due.extend(position.map(|it| (Work::Search(shard), it)));
-                }
-                let Some(configured) = reader.configured() else {
-                    continue;
-                };
-                for feed in configured.fed_indexes() {
-                    let confirmed = links.readers.board().confirmed(shard, feed);
-                    if confirmed < configured.progress.last {
-                        let index = feed.table;
-                        due.push((Work::Feed { shard, index }, confirmed));
-                    }
-                }
-            }
-        }
-        due
-    }
-
-    /// Without a task, a search is due and stays at its start.
-    fn search_position(&self, shard: ShardId, lsn: u64, wall_millis: u64) -> Option<u64> {
+    /// `None` if no search is due. Without a task, a search is due and stays at its start.
+    pub(crate) fn search_position(
+        &self,
+        shard: ShardId,
+        lsn: u64,
+        wall_millis: u64,
+    ) -> Option<u64> {
         let state = self.searches.lock().get(&shard).and_then(Weak::upgrade);
         state.map_or(Some(0), |it| it.lock().position(lsn, wall_millis))
     }
-}
-
-/// The index table that lags most. A change is at least as old as the standstill before it, and a
-/// feeder that has read it knows its exact age.
-fn most_behind(links: &Links, found: &Findings, now: Now) -> Option<(TableId, Duration)> {
-    let read = links.readers.board().most_behind(now.wall_millis);
-    let read = read.map(|(index, millis)| (index, Duration::from_millis(millis)));
-    read.into_iter()
-        .chain(found.index)
-        .max_by_key(|(_, lag)| *lag)
 }
 
 #[cfg(test)]

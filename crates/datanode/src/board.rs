@@ -1,4 +1,4 @@
-//! What the upkeep tasks share with the rest of the node.
+//! What the [upkeep tasks](crate::upkeep) share with the rest of the node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -10,9 +10,9 @@ use locks::{Mutex, watch};
 use model::{CollectTree as _, Feed, Progress, ShardId, TableId};
 use tokio::sync::Notify;
 
-use super::stalls::Stalls;
-use super::stream_reads::StreamReads;
 use crate::damage::Damage;
+use crate::stalls::Stalls;
+use crate::stream_reads::StreamReads;
 
 /// Limits a wait, because an item may expire in a million years.
 const LONGEST_WAIT: Duration = Duration::from_hours(24);
@@ -27,7 +27,7 @@ pub(crate) struct Board {
     /// The part of the space for change logs that the largest one must leave to the others.
     pub(crate) change_log_claims: AtomicU64,
     /// The same if TTL fills all the change logs that it can fill.
-    pub(super) expiry_claims: AtomicU64,
+    pub(crate) expiry_claims: AtomicU64,
     /// Whether other nodes contradict this node's wall clock.
     pub(crate) wrong_clock: AtomicBool,
     /// Whether the disk has too little free space for streams to grow.
@@ -140,17 +140,17 @@ impl Board {
         }
     }
 
-    pub(super) fn wake_all(&self) {
+    pub(crate) fn wake_all(&self) {
         self.news.lock().retain(|_, tasks| tasks.send(()).is_ok());
     }
 
     /// A task subscribes before it reads the state, so that it misses no later change.
-    pub(super) fn subscribe(&self, shard: ShardId) -> watch::Receiver<()> {
+    pub(crate) fn subscribe(&self, shard: ShardId) -> watch::Receiver<()> {
         self.news.lock().entry(shard).or_default().subscribe()
     }
 
     /// `None`: the index table has all changes of the shard.
-    pub(super) fn set_oldest(&self, shard: ShardId, index: TableId, millis: Option<u64>) {
+    pub(crate) fn set_oldest(&self, shard: ShardId, index: TableId, millis: Option<u64>) {
         let mut oldest = self.oldest_millis.lock();
         match millis {
             Some(millis) => oldest.insert((shard, index), millis),
@@ -158,24 +158,24 @@ impl Board {
         };
     }
 
-    pub(super) fn set_sent(&self, shard: ShardId, index: TableId, position: u64) {
+    pub(crate) fn set_sent(&self, shard: ShardId, index: TableId, position: u64) {
         self.sent.lock().entry((shard, index)).or_default().position = position;
     }
 
     /// The position up to which an index table has the shard's changes.
-    pub(super) fn confirmed(&self, shard: ShardId, feed: &Feed) -> u64 {
+    pub(crate) fn confirmed(&self, shard: ShardId, feed: &Feed) -> u64 {
         let sent = self.sent.lock();
         let position = sent.get(&(shard, feed.table)).map_or(0, |it| it.position);
         position.max(feed.settled)
     }
 
     /// Is notified when a reader finds that the index table lacks changes of the shard.
-    pub(super) fn asked(&self, shard: ShardId, index: TableId) -> Arc<Notify> {
+    pub(crate) fn asked(&self, shard: ShardId, index: TableId) -> Arc<Notify> {
         Arc::clone(&self.sent.lock().entry((shard, index)).or_default().asked)
     }
 
     /// This node no longer feeds the index table.
-    pub(super) fn forget_feed(&self, shard: ShardId, index: TableId) {
+    pub(crate) fn forget_feed(&self, shard: ShardId, index: TableId) {
         self.set_oldest(shard, index, None);
         self.sent.lock().remove(&(shard, index));
     }
@@ -202,7 +202,7 @@ impl Board {
     }
 
     /// An earlier time stays, until it is removed by `None`.
-    pub(super) fn set_expiry_overdue(&self, shard: ShardId, since_millis: Option<u64>) {
+    pub(crate) fn set_expiry_overdue(&self, shard: ShardId, since_millis: Option<u64>) {
         let mut overdue = self.expiry_overdue.lock();
         if let Some(millis) = since_millis {
             overdue.entry(shard).or_insert(millis);
@@ -212,12 +212,12 @@ impl Board {
     }
 
     /// The longest time for which a shard has had too many expired items.
-    pub(super) fn expiry_overdue(&self, now_millis: u64) -> Duration {
+    pub(crate) fn expiry_overdue(&self, now_millis: u64) -> Duration {
         let since = self.expiry_overdue.lock().values().min().copied();
         Duration::from_millis(since.map_or(0, |it| now_millis.saturating_sub(it)))
     }
 
-    pub(super) fn throttle(&self, shard: ShardId, now_millis: u64, millis: u64) {
+    pub(crate) fn throttle(&self, shard: ShardId, now_millis: u64, millis: u64) {
         let mut throttled = self.throttled.lock();
         throttled.retain(|_, until| *until > now_millis);
         throttled.insert(shard, now_millis + millis);
@@ -231,7 +231,7 @@ impl Board {
             && (self.throttled.lock().get(&shard)).is_some_and(|until| now_millis < *until)
     }
 
-    pub(super) fn set_doubted(&self, shard: ShardId, is_doubted: bool) {
+    pub(crate) fn set_doubted(&self, shard: ShardId, is_doubted: bool) {
         let mut doubted = self.doubted.lock();
         if is_doubted {
             doubted.insert(shard);
@@ -251,7 +251,7 @@ impl Board {
 }
 
 /// Waits until a shard's tasks are woken, or were since the last wait, but at most for `millis`.
-pub(super) async fn wait_for_news(news: &mut watch::Receiver<()>, millis: Option<u64>) {
+pub(crate) async fn wait_for_news(news: &mut watch::Receiver<()>, millis: Option<u64>) {
     let most = millis.map_or(LONGEST_WAIT, Duration::from_millis);
     // The board keeps a sender as long as it has receivers.
     drop(tokio::time::timeout(most.min(LONGEST_WAIT), news.changed()).await);
