@@ -29,7 +29,7 @@ def follow_page(lab):
     with patch.dict(lab.hosts, {address: {}}):
         lab.refuses("has the data of a single machine")
     lab.play()
-    lab.type("export MINIDYNAMO_CERTS=certs/cluster\n" + blocks(PAGE, "sh")[0])
+    lab.type("export MINIDYNAMO_CERTS=certs/cluster\n" + "".join(blocks(PAGE, "sh")))
     lab.machines.pop(address).kill()
     machines.name(NAME, BALANCER)
     load.check_nothing_is_lost(client(key_in("shop.env")))
