@@ -14,7 +14,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: A cluster has no targets
-          description: "Check the servers, and how Prometheus discovers them. If you have removed the cluster or changed its labels, silence its alerts for a day."
+          description: "Prometheus no longer lists any process of this cluster. Check the servers, and how Prometheus discovers them. If you have removed the cluster or changed its labels, silence its alerts for a day."
           manual: docs/operating/monitoring.md#metrics-and-alerts
 
       - alert: MinidynamoNoRouter
@@ -31,7 +31,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Several clusters have the same labels
-          description: "One could hide an outage of another. Give each its own label `cluster`, and scrape each process only once."
+          description: "A healthy cluster could hide another one's outage. Give each its own label `cluster`, and scrape each process only once."
           manual: docs/operating/monitoring.md#metrics-and-alerts
 
       - alert: MinidynamoProcessDown
@@ -84,7 +84,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A process has a problem
-          description: "`/health/ready` on its admin port has the reason. In `sync`, a table may have failed."
+          description: "`/health/ready` on its admin port has the reason. If the process is `sync`, the copy of a table may have failed."
 
       - alert: MinidynamoShardsUnavailable
         expr: max by (cluster, namespace) (minidynamo_shards) > (sum by (cluster, namespace) (minidynamo_replicas{state="leader"}) or 0 * max by (cluster, namespace) (minidynamo_shards))
@@ -93,6 +93,7 @@ groups:
         annotations:
           summary: Shards can't serve
           description: "`minidynamo status` names the shards. Start the data nodes that are down."
+          manual: docs/operating/troubleshooting.md#a-shard-that-has-lost-its-majority
 
       - alert: MinidynamoReplicasMissing
         expr: max by (cluster, namespace) (minidynamo_expected_replicas) > (sum by (cluster, namespace) (minidynamo_replicas{state!="stopped"}) or 0 * max by (cluster, namespace) (minidynamo_expected_replicas))
@@ -101,6 +102,7 @@ groups:
         annotations:
           summary: Replicas are missing
           description: "Start or replace the data nodes that are down. `minidynamo describe-table` shows why a replica has stopped."
+          manual: docs/operating/troubleshooting.md#a-data-node-is-down
 
       - alert: MinidynamoReplacementStuck
         expr: max by (cluster, namespace) (minidynamo_moving_shards) > 0
@@ -108,7 +110,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The replacement of a replica is stuck
-          description: "Look for `can't send a snapshot` in the logs of the data nodes."
+          description: "Shards have been getting new replicas for two hours, which is normal only for large nodes. Look for `can't send a snapshot` in the logs of the data nodes."
 
       - alert: MinidynamoShardsTooLarge
         expr: max by (cluster, namespace) (minidynamo_oversized_shards) > 0
@@ -184,7 +186,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: A replica has failed the check of its content
-          description: "The cluster replaces it if another replica passes. `minidynamo status` says whether it still serves. Make a new backup afterwards."
+          description: "The cluster replaces it if another replica passes the same check. `minidynamo status` says whether it still serves. Make a new backup afterwards."
           manual: docs/operating/troubleshooting.md#wrong-content
 
       - alert: MinidynamoFilesUnchecked
@@ -193,7 +195,7 @@ groups:
         labels: {severity: info}
         annotations:
           summary: Files were not checked for 15 days
-          description: "Look at the node's log, and at its `--check-files-every`."
+          description: "Damage on this node could go unnoticed. Look at the node's log, and at its `--check-files-every`."
 
       - alert: MinidynamoFilesNeverChecked
         expr: minidynamo_store_checked_timestamp_seconds == 0
@@ -201,7 +203,7 @@ groups:
         labels: {severity: info}
         annotations:
           summary: Files were never checked
-          description: "Look at the node's log, and at its `--check-files-every`. The first check after an upgrade can take four days."
+          description: "Damage on this node could go unnoticed. Look at the node's log, and at its `--check-files-every`. The first check after an upgrade can take four days."
 
       - alert: MinidynamoDiskTooSlow
         expr: minidynamo_backlog_bytes > 50e6
@@ -209,7 +211,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A disk is too slow
-          description: "Find out what else uses the disk, or replace it. When the backlog reaches `--backlog-memory`, the node refuses writes."
+          description: "Find out what else uses the disk, or replace it. When the writes that wait for the disk fill `--backlog-memory`, the node refuses writes."
 
       - alert: MinidynamoDiskIsTheLimit
         expr: minidynamo_disk_limit == 1
@@ -234,7 +236,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A global secondary index is behind
-          description: "`minidynamo status` names the index. Start its data nodes or add some, before writes are throttled."
+          description: "`minidynamo status` names the index. Start the index's data nodes that are down, or add data nodes. Otherwise the cluster will throttle the table's writes."
           manual: docs/reference/indexes.md#global-secondary-indexes
 
       - alert: MinidynamoTtlBehind
@@ -243,7 +245,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Expired items pile up
-          description: "See whether `status` names a reader that TTL waits for. If `minidynamo_ttl_deleted_items_total` stands still, check the nodes' clocks. Otherwise watch the free space, or add data nodes."
+          description: "TTL may wait for a slow reader of the table's stream, which `status` then names. If `minidynamo_ttl_deleted_items_total` stands still, check the nodes' clocks. Otherwise watch the free space, or add data nodes."
           manual: docs/reference/indexes.md#ttl
 
       - alert: MinidynamoBackupsBehind
@@ -252,7 +254,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Point-in-time recovery is behind
-          description: "Newer writes can't be restored, and `minidynamo status` says why. A large table's first copy also takes time."
+          description: "A restore would lack over five minutes of the latest writes, and `minidynamo status` says why. A large table's first copy also takes time."
 
       - alert: MinidynamoBackupTrouble
         expr: max by (cluster, namespace) (minidynamo_backup_troubled_tables) > 0
@@ -285,7 +287,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A router lacks the active backup key
-          description: "The label `key` has its id. If no router has the key, changes wait until `--change-log-space` is full, and then histories get a gap."
+          description: "Copy the file of backup keys to this router. The label `key` has the missing key's id. If no router has the key, the shards keep their changes until `--change-log-space` is full, and then histories get a gap."
           manual: docs/operating/backup-encryption.md#a-lost-key
 
       - alert: MinidynamoBackupKeyWaiting
@@ -312,14 +314,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A trigger is behind
-          description: "Unless it is failing, raise its batch size, its parallelization, or the function's `max_calls`."
+          description: "If the trigger is failing, repair its function. Otherwise raise its batch size, its parallelization, or the function's `max_calls`."
 
       - alert: MinidynamoTriggerLosesRecords
         expr: increase(minidynamo_trigger_dropped_batches_total[15m]) + increase(minidynamo_trigger_gaps_total[15m]) > 0
         labels: {severity: critical}
         annotations:
           summary: A trigger loses records
-          description: "Look at the trigger's destination for dropped batches, and at its router's log."
+          description: "The trigger has dropped a batch, or the stream has removed records before the trigger read them. Look at the trigger's destination for dropped batches, and at its router's log."
 
       - alert: MinidynamoWrongClock
         expr: minidynamo_wrong_clock == 1
@@ -353,7 +355,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Routers have different keys or policies
-          description: "Some may still allow what you have forbidden. `minidynamo status` names the routers. Copy the same files to all."
+          description: "Some routers may still allow what you have forbidden. `minidynamo status` names the routers. Copy the same files to all."
           manual: docs/guides/policies.md#revoking-access
 
       - alert: MinidynamoRevokedKeyInFile
@@ -397,7 +399,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: ZooKeeper's certificate expires within 30 days
-          description: "After that, no process can connect. Renew it, and restart ZooKeeper's servers in turn."
+          description: "Once it has expired, no process can connect to ZooKeeper. Renew it, and restart ZooKeeper's servers in turn."
           manual: docs/operating/security.md#renewing-certificates
 
       - alert: MinidynamoSessionsExpire
@@ -413,7 +415,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Processes run different releases
-          description: "Finish the upgrade, or roll it back. `minidynamo status` names the releases. 0.4.0 and older ones count as one."
+          description: "Finish the upgrade, or roll it back. `minidynamo status` names the releases. This alert can't tell 0.4.0 from older releases."
           manual: docs/operating/upgrading.md
 
       - alert: MinidynamoNewerMessages
@@ -430,7 +432,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Tables are missing in ZooKeeper
-          description: "Their replicas are in quarantine. `minidynamo status` reports them."
+          description: "Their replicas are in quarantine: they keep their data, but serve nothing. `minidynamo status` reports them."
           manual: docs/operating/troubleshooting.md#quarantine
 
       - alert: MinidynamoSyncBehind
@@ -439,5 +441,5 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The target of a sync is behind
-          description: "Look at the log of `minidynamo sync`, and check that it reaches both sides."
+          description: "Look at the log of `minidynamo sync`, and check that it reaches its source and its target."
           manual: docs/guides/second-site.md
