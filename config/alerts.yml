@@ -135,8 +135,8 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The cluster is overloaded
-          description: "If `minidynamo_backlog_bytes` is high, the disks are too slow. Otherwise add data nodes, or check the routers' `--request-memory`."
-          manual: docs/operating/sizing.md#memory-of-a-router
+          description: "Requests are being throttled. If `minidynamo_backlog_bytes` is high, the disks are too slow. An access key at its rate limit fires this alert too."
+          manual: docs/operating/flow-control.md#find-the-cause
 
       - alert: MinidynamoSlowPuts
         expr: histogram_quantile(0.99, sum by (cluster, namespace, le) (rate(minidynamo_request_seconds_bucket{operation="put"}[5m]))) > 0.5

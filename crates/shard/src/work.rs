@@ -2,7 +2,7 @@
 //!
 //! A short entry can cause much work, because it contains programs and not their results. So the
 //! programs of one entry have a budget in bytes. Once it is used up, the shard refuses the entry's
-//! other writes and transactions of this kind with `EntryFull`. Their routers repeat them, and they
+//! other writes and transactions of this kind with `EntryFull`. Their clients repeat them, and they
 //! get into another entry. A transaction can't be divided. So if it comes first, it may do more
 //! than an entry's budget, up to [`limits::MAX_TRANSACTION_WORK`].
 
