@@ -7,9 +7,8 @@ import sys
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
-from links import COPIES
+from links import COPIES, ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 BOOK = (ROOT / "target/book").resolve()
 
 

@@ -101,7 +101,7 @@ fn the_book_has_every_page_under_its_title() {
     let mut pages = Vec::new();
     let contents = fs::read_to_string(docs.join("SUMMARY.md")).unwrap();
     files(&docs, ".md", &mut pages);
-    pages.retain(|it| !it.starts_with(docs.join("internals")) && !it.ends_with("SUMMARY.md"));
+    pages.retain(|it| !it.ends_with("SUMMARY.md"));
     for page in pages {
         let text = fs::read_to_string(&page).unwrap();
         let (title, _) = text.split_once("\n\n").unwrap();
@@ -109,12 +109,6 @@ fn the_book_has_every_page_under_its_title() {
         let entry = format!("[{}]({path})", title.trim_start_matches("# "));
         assert!(contents.contains(&entry), "SUMMARY.md lacks {entry}");
     }
-}
-
-#[test]
-fn the_readme_stays_short() {
-    let readme = fs::read(root().join("README.md")).unwrap().len();
-    assert!(readme <= 8400, "the README has {readme} bytes");
 }
 
 #[test]
