@@ -1,9 +1,16 @@
 //! The log writer of a node. It writes the records of all workers through one buffer, with one
 //! sync.
 //!
-//! While it syncs, further batches gather in its queue and share the next sync. This is a group
-//! commit across all shards of the node. After the first failure it writes nothing more: the state
-//! of the disk after a failed sync is unknown, so the node must not confirm anything based on it.
+//! A write is durable only after a sync, and a sync is slow even for a few bytes. So the writer uses
+//! *group commit*, across all shards of the node. While it syncs, further batches gather in its
+//! queue and share the next sync.
+//!
+//! For example, suppose that a sync takes 2 ms. With one sync for each write, the node could store
+//! 500 writes a second. If 20 small writes share each sync, it stores 10,000 a second. Each of them
+//! waits about 2 to 4 ms: for the rest of the running sync, and then for its own.
+//!
+//! After the first failure the writer writes nothing more. The state of the disk after a failed sync
+//! is unknown, so the node must not confirm anything based on it.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,15 @@
 //! `Split`: the steps of a split that a router asks for. Each answers soon, and can be repeated.
+//!
+//! # Flow control
+//!
+//! Clients go on writing while the replicas copy the shard. But the shard can't be cut while a
+//! transaction over several shards is prepared on it, and a busy shard may always have one. So the
+//! leader *drains* them: it refuses new prepares with `NO_LEADER`, and the router retries those.
+//! Other writes pass.
+//!
+//! For example, suppose that three transactions are prepared, and the last one ends after 40 ms. The
+//! leader looks about every 2 ms, so it proposes the split about 40 ms after the drain began. If a
+//! transaction stays prepared, the leader accepts prepares again after 5 s at most.
 
 use std::time::Duration;
 
@@ -45,10 +56,8 @@ impl Service {
     }
 
     async fn step(&self, request: SplitRequest) -> Stepped {
-        let (shard, splits) = (
-            ShardId::new(request.table, request.shard),
-            self.readers.splits(),
-        );
+        let shard = ShardId::new(request.table, request.shard);
+        let splits = self.readers.splits();
         let found = self.readers.get(shard).zip(splits.hashes(shard));
         let (reader, hashes) = found.ok_or(NOT_RUNNING)?;
         if let Some(retired) = reader.retired() {
@@ -100,10 +109,12 @@ impl Service {
         hashes: HashRange,
         bytes: u64,
     ) -> Result<Option<u64>, String> {
-        let (shard, halvings) = (reader.shard(), &self.readers.splits().halvings);
+        let shard = reader.shard();
+        let halvings = &self.readers.splits().halvings;
         let known = halvings.lock().get(&shard).cloned();
         let known = known.filter(|it| it.total_bytes.abs_diff(bytes) < it.total_bytes / 2);
-        let (mut search, begun) = (known.unwrap_or_else(|| Halving::new(bytes)), Instant::now());
+        let mut search = known.unwrap_or_else(|| Halving::new(bytes));
+        let begun = Instant::now();
         while !search.is_done {
             if begun.elapsed() >= ANSWER_WITHIN {
                 return Ok(None);
@@ -112,7 +123,8 @@ impl Service {
             let Ok(slice) = timeout(SLICE_WITHIN, slice).await else {
                 return Ok(None);
             };
-            let (reader, bytes) = (reader.clone(), slice.bytes(SEARCH_BYTES as usize) as u64);
+            let reader = reader.clone();
+            let bytes = slice.bytes(SEARCH_BYTES as usize) as u64;
             let advance = move || search.advance(&reader.items()?, bytes).map(|()| search);
             let advanced = self
                 .offload
@@ -132,7 +144,9 @@ impl Service {
     }
 
     async fn copy(&self, reader: &ReadHandle, cut: Cut) -> Stepped {
-        let (shard, splits, node) = (reader.shard(), self.readers.splits(), self.node);
+        let shard = reader.shard();
+        let splits = self.readers.splits();
+        let node = self.node;
         let changes = reader.configured().map_or(0, |it| it.progress.bytes);
         let bytes = self.workers.call(shard, |it| it.meta().bytes).await;
         let needed = 2 * (bytes.ok_or(NOT_RUNNING)? + changes);
@@ -171,7 +185,8 @@ impl Service {
     /// Prepares that are on their way may still come before the split, which then does nothing. So
     /// it is proposed until it succeeds.
     async fn retire(&self, reader: &ReadHandle, cut: Cut, retire: Retire) -> Stepped {
-        let (shard, version) = (reader.shard(), retire.version);
+        let shard = reader.shard();
+        let version = retire.version;
         let statuses = self.workers.summarize(Some(shard.table)).await;
         let leads = statuses
             .iter()
@@ -181,10 +196,8 @@ impl Service {
         }
         let check = move |it: &mut StateMachine| it.check_split(Some(version));
         self.workers.call(shard, check).await.ok_or(NOT_RUNNING)??;
-        let (now, draining) = (
-            || self.clock.now().monotonic_millis,
-            &self.readers.splits().draining,
-        );
+        let now = || self.clock.now().monotonic_millis;
+        let draining = &self.readers.splits().draining;
         let until = now() + u64::from(retire.wait_millis.min(LONGEST_DRAIN_MILLIS));
         *draining.write() = Some((shard, until));
         let mut refusal = None;

@@ -1,9 +1,32 @@
 //! Keeps one index table up to date with one shard.
 //!
+//! A global index gets a change after the table has confirmed the write. Until then, the change
+//! waits in the shard's change log. If clients write faster than the index, the index falls ever
+//! further behind, and the change log fills up. So the feeder applies *backpressure*: it makes the
+//! node refuse clients' writes to the shard with `OVERLOADED` for a short time.
+//!
+//! For example, the feeder takes 300 ms to deliver 4,000 changes, and the oldest is then 31 s old.
+//! Meanwhile 5,000 new changes arrive. The backlog grows, and the lag is over the limit of 30 s. So
+//! the node refuses writes for twice that duration, 600 ms, while the feeder goes on sending.
+//!
+//! # Rounds
+//!
 //! The leader works in *rounds*. It reads the next changes, sends each shard of the index table the
 //! writes that concern it, and waits until all of them have confirmed. A new leader begins at the
 //! last position that the shard's log has recorded. The index's cursors skip what is sent twice.
 //! If a shard of the index was split or recovered, the round fails, and is repeated by the new rows.
+//!
+//! # When the feeder throttles writes
+//!
+//! The feeder decides after each confirmed round. The *backlog* is the size of the changes that the
+//! index lacks. The *share* is the shard's part of `--change-log-space`. Each of these cases
+//! throttles writes for twice the round's duration, but at most for 1 s:
+//!
+//! * More changes arrived than the round delivered, and its oldest change is over 30 s old.
+//! * More changes arrived than the round delivered, and the backlog exceeds half of the share.
+//! * The backlog exceeds the whole share.
+//!
+//! An unavailable index confirms no round, so it throttles no writes.
 
 mod backfill;
 mod pace;
@@ -190,14 +213,16 @@ impl<'a> Feeder<'a> {
     }
 
     async fn send_all(&self) -> Infallible {
-        let (board, shard) = (self.links.readers.board(), self.reader.shard());
+        let board = self.links.readers.board();
+        let shard = self.reader.shard();
         let mut applied = board.subscribe(shard);
         let mut held = self.held.subscribe();
         let last = || self.state().map_or(0, |(_, last)| last);
         let mut released = 0;
         loop {
             applied.mark_unchanged();
-            let (first, target) = (self.sent(), last());
+            let first = self.sent();
+            let target = last();
             if target <= first {
                 board.set_oldest(shard, self.table, None);
                 *self.waiting_since.lock() = None;
@@ -226,8 +251,11 @@ impl<'a> Feeder<'a> {
             // also continue while it catches up, as long as its backlog fits into the change log.
             let now = self.links.clock.now();
             let lag = now.wall_millis.saturating_sub(oldest_millis);
-            let grows = last().saturating_sub(target) > self.sent() - first;
-            let (backlog, space) = (self.backlog_bytes(), self.links.change_log_share());
+            let arrived = last().saturating_sub(target);
+            let delivered = self.sent() - first;
+            let grows = arrived > delivered;
+            let backlog = self.backlog_bytes();
+            let space = self.links.change_log_share();
             let is_far_behind = lag > self.links.tuning.index_lag_millis || backlog > space / 2;
             if (grows && is_far_behind) || backlog > space {
                 let millis = (2 * begun.elapsed()).min(LONGEST_THROTTLE).as_millis();
@@ -260,11 +288,13 @@ impl<'a> Feeder<'a> {
         // Another leader may have been further, and its changes may be trimmed.
         let after = self.sent().max(self.state()?.0.settled);
         self.sent.send_replace(after);
-        let (reader, translation) = (self.reader.clone(), self.translation.clone());
+        let reader = self.reader.clone();
+        let translation = self.translation.clone();
         let read = move || {
             let items = reader.items()?;
             // A round has only one source.
-            let (lineage, own) = (items.lineage()?, reader.shard().number);
+            let lineage = items.lineage()?;
+            let own = reader.shard().number;
             let (source, end) = lineage.source_at(own, after + 1);
             let most = usize::try_from(last.min(end).saturating_sub(after)).unwrap_or(usize::MAX);
             let changes = items.changes(after, most.min(ROUND_CHANGES))?;
@@ -279,7 +309,8 @@ impl<'a> Feeder<'a> {
         let (_, first) = changes
             .first()
             .filter(|(position, _)| *position == after + 1)?;
-        let (oldest_millis, last) = (first.millis, changes.last()?.0);
+        let oldest_millis = first.millis;
+        let last = changes.last()?.0;
         let board = self.links.readers.board();
         board.set_oldest(self.reader.shard(), self.table, Some(oldest_millis));
 
@@ -354,7 +385,8 @@ impl<'a> Feeder<'a> {
                 .state()
                 .map(|(feed, _)| now.abs_diff(feed.compared_millis));
             wait_for_news(&mut news, age.map(|age| interval.saturating_sub(age))).await;
-            let (own, tables) = (self.reader.shard(), self.links.tables.borrow().clone());
+            let own = self.reader.shard();
+            let tables = self.links.tables.borrow().clone();
             let both = [own.table, self.table].map(|id| tables.get(&id));
             let shards = both.into_iter().flatten().flat_map(|it| it.shard_ids());
             let counts = |&(id, shard): &(ShardId, &Shard)| {
@@ -376,7 +408,8 @@ impl<'a> Feeder<'a> {
 
     /// Whether any leader has recorded a comparison after these recoveries.
     async fn was_compared(&self, recovered: &[ShardId]) -> bool {
-        let (reader, table) = (self.reader.clone(), self.table);
+        let reader = self.reader.clone();
+        let table = self.table;
         let read = move || reader.items()?.compared_after(table);
         let recorded = self.links.read(read).await;
         recorded.is_some_and(|recorded| recorded == recovered)
@@ -385,7 +418,8 @@ impl<'a> Feeder<'a> {
     /// Tells later leaders about a comparison. If that fails, the next one compares again.
     async fn record_comparison(&self, recovered: &[ShardId]) {
         if !recovered.is_empty() {
-            let (table, recovered) = (self.table, recovered.to_vec());
+            let table = self.table;
+            let recovered = recovered.to_vec();
             let compared = Upkeep::ComparedAfter { table, recovered };
             self.links.try_propose(self.reader.shard(), compared).await;
         }
@@ -405,7 +439,8 @@ impl<'a> Feeder<'a> {
                     break;
                 }
             }
-            let (shard, table) = (self.reader.shard(), self.table);
+            let shard = self.reader.shard();
+            let table = self.table;
             let is_equal = expected.sum.0 == found;
             if !is_equal {
                 tracing::error!(%shard, %table, "an index differs from its table, and is built again");
@@ -421,7 +456,8 @@ impl<'a> Feeder<'a> {
     /// Brings the index table to the shard's present position. Returns the shard's items there, and
     /// the sum of the index's entries. `None` if another leader has sent later changes.
     async fn sums(&self) -> Option<(IndexSum, u128)> {
-        let (reader, table) = (self.reader.clone(), self.table);
+        let reader = self.reader.clone();
+        let table = self.table;
         let items = self
             .links
             .read(move || reader.items()?.index_sum(table))
@@ -440,7 +476,8 @@ impl<'a> Feeder<'a> {
         let earlier = tables.get(&own.table)?.shard(own.number)?.given_up.iter();
         let earlier = earlier.flat_map(|&it| split::children(it).into_iter().flatten().chain([it]));
         let mut sources: BTreeMap<_, _> = earlier.map(|it| (split::source(it), 0)).collect_tree();
-        let (own, mut sum) = (split::source(own.number), 0_u128);
+        let own = split::source(own.number);
+        let mut sum = 0_u128;
         sources.insert(own, items.position);
         for (source, last) in sources {
             let shards = tables.get(&table)?.shard_ids();

@@ -1,5 +1,14 @@
 //! Hands leaderships over to other nodes: to [preferred leaders](super::preferred_leader), if this
 //! node's disks can't keep up, its clock is wrong or its process is stuck, and when it shuts down.
+//!
+//! Every write passes through its shard's leader, so a slow leader delays all writes of the shard.
+//! Raft's *leadership transfer* moves that work to a follower, without waiting for the followers to
+//! time out. The leader stops proposing, completes the follower's log, and tells it to start an
+//! election. Meanwhile the leader refuses writes with `NO_LEADER`, and the router retries them.
+//!
+//! For example, a leader shuts down. Its two reachable followers are equally fit, and have applied
+//! the entries up to 990 and 1,000. The leader chooses the second one. It gives the attempt up after
+//! one election timeout, which is 500 ms by default.
 
 use api::{Error, Reason};
 use model::NodeId;
@@ -51,7 +60,8 @@ impl Running {
     /// Hands leadership to a follower that is fit to lead, if there is one. If this node has
     /// stalled, the follower must be further ahead, and may be damaged.
     fn give_way(&mut self, stalled: bool) {
-        let (applied, persisted) = (self.replica.applied_index(), self.replica.persisted_index());
+        let applied = self.replica.applied_index();
+        let persisted = self.replica.persisted_index();
         self.hand_over_to(|follower| {
             let further = follower.applied > applied || follower.matched > persisted;
             if stalled {

@@ -5,6 +5,16 @@
 //! and to the controller a running one with a hole.
 //!
 //! Its entries stay in memory. So it stops if it has too many, or if no repair begins.
+//!
+//! # Flow control
+//!
+//! If the majority needs the witness, clients could stop the shard by filling the witness's memory.
+//! So while a new replica (a *learner*) catches up, the leader applies *backpressure*. Once the
+//! witness has used half of its room, the leader refuses writes that add data with `OVERLOADED`.
+//!
+//! For example, one of three voters is down, and another is a witness. By default, the witnesses of
+//! a worker share a room of 256 MiB. So the leader refuses writes once this witness has over 128 MiB
+//! of entries that it has not applied. If the third voter returns, the leader accepts writes again.
 
 use api::Error;
 use model::ShardId;
@@ -80,7 +90,8 @@ impl Worker {
 impl Running {
     /// A witness stands for election, because it may have the only complete log.
     fn hand_over_as_witness(&mut self) {
-        let (learner, applied) = (self.learner(), self.replica.applied_index());
+        let learner = self.learner();
+        let applied = self.replica.applied_index();
         self.hand_over_to(|it| {
             let is_ready = it.state == FollowerState::Replicate && Some(it.id) != learner;
             is_ready && (it.fitness >= Fitness::Damaged || it.applied > applied)

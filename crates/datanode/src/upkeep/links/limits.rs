@@ -9,8 +9,8 @@
 //! shrinks the window by as much. The window stays between 512 KiB and 32 MiB.
 //!
 //! A *retry budget* limits the large commands that the feeders repeat for one table. It is a *token
-//! bucket* that holds 2 MiB and gains 128 KiB a second. So the feeders may repeat 16 commands of
-//! 128 KiB at once, and then one a second. A repeat that succeeds returns twice its cost.
+//! bucket* that holds 2 MiB and gains 128 KiB a second. So the feeders may repeat about 16 commands
+//! of 128 KiB at once, and then one a second. A repeat that succeeds returns twice its cost.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
