@@ -8,8 +8,9 @@
 //!
 //! For example, a router with two cores begins with room for 80 small writes. If a client sends
 //! 1,000 at once, about 900 of them wait. They start as earlier ones end, and the room grows while
-//! the machine keeps up. A write that has no turn after 5 s is refused. Another client's single
-//! write starts at once, because it has its own queue.
+//! the machine keeps up. A write that has no turn after 5 s is refused. A single write to another
+//! table, or with another access key, starts at once: it has its own queue, and uses a small
+//! reserve.
 //!
 //! | part | decides | usual name |
 //! |---|---|---|

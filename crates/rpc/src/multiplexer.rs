@@ -4,6 +4,17 @@
 //! for their answer. If an operation gets no answer, the outcome determines whether a write may be
 //! sent again and what the caller is told.
 //!
+//! # Flow control
+//!
+//! If the other side is slow, operations pile up here and use memory. So [`Bounds`] limits their
+//! number and their size: a *concurrency limit*. Beyond it, the multiplexer refuses an operation at
+//! once with [`NotSent::Overloaded`].
+//!
+//! For example, a router allows 20,000 operations or 64 MiB for one data node. If the node stops
+//! answering, 20,000 operations of 1 KiB fit, but only 163 of 400 KiB. Each answer makes room again.
+//!
+//! # The life of an operation
+//!
 //! An operation passes through three states, always forward, and completes exactly once:
 //!
 //! | state | if the connection ends now |
@@ -181,7 +192,8 @@ impl<P: Protocol> Multiplexer<P> {
         let mut accepted = Vec::with_capacity(operations.len());
         let mut state = self.state.lock();
         let send = |mut operation: P::Operation| {
-            let (timeout_millis, bytes) = (timeout_millis?, P::bytes(&operation));
+            let timeout_millis = timeout_millis?;
+            let bytes = P::bytes(&operation);
             let correlation = state.accept(bytes, self.bounds)?;
             let (reply, outcome) = oneshot::channel();
             let entry = InFlight { bytes, reply };

@@ -1,10 +1,18 @@
-//! The budget of a log entry.
+//! Limits the work that one log entry may cause.
 //!
-//! A short entry can cause much work, because it contains programs and not their results. So the
-//! programs of one entry have a budget in bytes. Once it is used up, the shard refuses the entry's
-//! other writes and transactions of this kind with `EntryFull`. Their clients repeat them, and they
-//! get into another entry. A transaction can't be divided. So if it comes first, it may do more
-//! than an entry's budget, up to [`limits::MAX_TRANSACTION_WORK`].
+//! A short entry can cause much work, because it contains *programs*, such as updates and
+//! conditions, and not their results. Other writes wait while a replica runs them. So the programs
+//! of one entry have a budget: 64 MiB read, or 8 MiB written.
+//!
+//! For example, an entry has 100 small updates of items of 400 KiB, in a table without indexes or a
+//! stream. Each update writes a whole new item. After 21 updates they have written 8,400 KiB, which
+//! exceeds 8 MiB. The shard refuses the other 79.
+//!
+//! Once the budget is used up, the shard refuses the entry's other writes and transactions that
+//! read items, with `EntryFull`. Their clients repeat them, and they get into another entry.
+//!
+//! A transaction can't be divided. So if it comes first, it may do more than an entry's budget, up
+//! to [`limits::MAX_TRANSACTION_WORK`].
 
 use model::limits;
 

@@ -6,6 +6,16 @@
 //!
 //! An idle leader announces a new commit index at once. Under load, the announcement waits for the
 //! next append, but at most one tick. Otherwise half of all messages would carry nothing else.
+//!
+//! # Flow control
+//!
+//! If clients write faster than a majority stores, uncommitted entries pile up at the leader. So
+//! [`Replica::propose`] limits their size. That is *backpressure*: slow followers make the leader
+//! refuse new entries.
+//!
+//! For example, a data node allows 64 MiB for each shard. If 63.5 MiB wait for a majority, the
+//! leader refuses an entry of 1 MiB. Each commit makes room again. If no entry waits, the leader
+//! accepts one of any size, so that the limit can't block a large entry forever.
 
 use bytes::Bytes;
 
@@ -150,7 +160,8 @@ impl Replica {
                 let end = Some(follower.last_sent).filter(|it| it.index == previous_index);
                 let term = self.log.term_at(previous_index).or(end.map(|it| it.term));
                 if let Some(previous_term) = term {
-                    let (entries, committed) = (Vec::new(), self.log.committed());
+                    let entries = Vec::new();
+                    let committed = self.log.committed();
                     send(Body::Append {
                         previous_index,
                         previous_term,
@@ -271,7 +282,8 @@ impl Replica {
 
     /// Passes in the result of a [`Fetch`]. A result that is no longer needed is harmless.
     pub fn fetched(&mut self, fetch: &Fetch, result: Fetched) {
-        let (own, term) = (self.id, self.hard.term);
+        let own = self.id;
+        let term = self.hard.term;
         let State::Leader(leader) = &mut self.state else {
             return;
         };
@@ -406,7 +418,8 @@ fn heartbeat(follower: &mut Progress, log: &Log, read_sequence: u64, first_neede
 /// known. Between them, each probe would go back by one entry, and carry all that follow. So the
 /// search goes straight to what the follower has `applied`, if that is known: it is committed.
 fn agreement(log: &Log, before: Index, hint_term: Term, applied: Index) -> Index {
-    let (purged, preceding) = (log.purged, log.preceding());
+    let purged = log.purged;
+    let preceding = log.preceding();
     if purged.term > hint_term {
         return before.min(purged.index.previous());
     }

@@ -11,6 +11,15 @@
 //! | prepare, apply | operations on the group's shard, which are safe to repeat |
 //!
 //! The prepares get the larger part of the caller's time. The rest is for the decision.
+//!
+//! # Flow control
+//!
+//! A task can outlive its caller, so slow shards could make tasks pile up without end. A
+//! *concurrency limit* prevents that: each task takes one of the router's 4,096 permits. Without a
+//! free permit, the router refuses a new transaction at once, before any shard sees it.
+//!
+//! For example, 1,000 transactions arrive each second, and each takes 20 ms. They use about 20
+//! permits. If they stop ending, the permits run out after about 4 s.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -330,14 +339,16 @@ impl Driver {
             }
             Effect::Prepare { group } => {
                 let timestamp = self.timestamp.unwrap_or_default();
-                let (writes, until) = (Arc::clone(&self.writes), self.prepare_until);
+                let writes = Arc::clone(&self.writes);
+                let until = self.prepare_until;
                 Box::pin(
                     async move { shared.prepare(group, (id, timestamp), &writes, until).await },
                 )
             }
             Effect::Write(decision) => {
                 self.decision = decision;
-                let (entry, mut pause) = (self.entry(), self.pause(None));
+                let entry = self.entry();
+                let mut pause = self.pause(None);
                 // The prepares have taken longer, unless the leader is nearer than expected.
                 if let (Decision::Committed, Some(from)) = (decision, self.commit_from)
                     && !mutant!(CommitBeforeTimestamp)

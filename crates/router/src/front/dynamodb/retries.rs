@@ -1,4 +1,9 @@
-//! Recognises requests that an SDK sends again.
+//! Recognises requests that an SDK sends again, so that a write is applied once: deduplication.
+//!
+//! For example, an update adds 1 to a counter, and its response is lost. The SDK sends the update
+//! again. The router recognises it, so the counter grows by 1 and not by 2.
+//!
+//! # How it works
 //!
 //! SDKs repeat a request by themselves after a broken connection, a timeout or a status of 500. All
 //! attempts of such a *call* have the same invocation id and the same body. The router gives all
@@ -9,11 +14,18 @@
 //! router remembers it. Another router does not know it: a write that is repeated there counts as a
 //! new one, as it does in DynamoDB.
 //!
+//! A shard refuses a write that it has forgotten. The router then answers with the first result, if
+//! it has seen that ([`results`]).
+//!
+//! # Flow control
+//!
 //! The router can't tell a call that it has forgotten from one that began at another router. So it
 //! never forgets a call to make room. If its memory is full, it throttles new calls instead.
 //!
-//! A shard refuses a write that it has forgotten. The router then answers with the first result, if
-//! it has seen that ([`results`]).
+//! The router keeps calls for 120 s, in at most 32 generations of 458,752 calls. That is room for
+//! 14.7 million. For example, 100,000 calls a second need about 12 million places, and fit. At
+//! 200,000 a second, the memory is full after 73 s. The router then throttles new calls until its
+//! oldest generation expires, about 49 s later.
 
 mod results;
 
@@ -95,7 +107,8 @@ impl Retries {
         // body, or else by a first attempt that arrives again.
         let id = id ^ u128::from(xxh3_64(body));
         let id = tenant.map_or(id, |it| it.own(&id.to_le_bytes()));
-        let (client, sequence) = ((id >> 64) as u64, id as u64);
+        let client = (id >> 64) as u64;
+        let sequence = id as u64;
         let first = text(&ATTEMPT).map_or(0, first_attempt_bit);
         let key = key_of(client, sequence);
 
@@ -309,7 +322,8 @@ pub(super) fn is_retry(headers: &http::HeaderMap) -> bool {
 }
 
 fn parse_uuid(text: &str) -> Option<u128> {
-    let (mut id, mut digits) = (0_u128, 0_usize);
+    let mut id = 0_u128;
+    let mut digits = 0_usize;
     for byte in text.bytes().filter(|byte| *byte != b'-') {
         id = (id << 4) | u128::from(char::from(byte).to_digit(16)?);
         digits += 1;
