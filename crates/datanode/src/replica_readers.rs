@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use api::{Error, Reason};
+use api::Error;
 use locks::{Mutex, RwLock};
 use model::{
     CollectTree as _, Consistency, IndexSource, Key, NodeId, Read, Refusal, Response, ShardId,
