@@ -432,7 +432,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Tables are missing in ZooKeeper
-          description: "Their replicas are in quarantine: they keep their data, but serve nothing. `minidynamo status` reports them."
+          description: "Their replicas are in quarantine: they keep their data, but serve nothing. `minidynamo status` reports them. After `recover-shard`, the old shard's replicas are in quarantine too, until the new shard has all its replicas."
           manual: docs/operating/troubleshooting.md#quarantine
 
       - alert: MinidynamoSyncBehind
