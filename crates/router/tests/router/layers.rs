@@ -138,7 +138,8 @@ fn upward<'a>(code: &'a str, root: &str, depth: usize, allowed: &[&str]) -> Vec<
     };
     let mut in_tests = false;
     let is_upward = |line: &&str| {
-        in_tests = *line == "mod tests {" || (in_tests && *line != "}");
+        let begins_tests = ["mod tests {", "pub(crate) mod tests {"].contains(line);
+        in_tests = begins_tests || (in_tests && *line != "}");
         let parents = "super::".repeat(depth + usize::from(in_tests));
         let roots = [root.to_owned(), parents];
         let mut paths = roots.iter().flat_map(|root| line.split(root).skip(1));
