@@ -424,7 +424,7 @@ async fn the_archives_of_each_format_are_restored() {
 
 async fn restored_sample(path: &str, encryption: Encryption) -> Vec<String> {
     let store = Arc::new(MemoryStore::new(|| 0));
-    let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
+    let root = std::path::PathBuf::from(path);
     let mut paths = vec![root.clone()];
     while let Some(path) = paths.pop() {
         if let Ok(entries) = path.read_dir() {

@@ -32,10 +32,7 @@ use std::path::Path;
 use runner::Runner;
 
 fn check(name: &str) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("tests/scripts")
-        .join(name)
-        .with_extension("txt");
+    let path = Path::new("tests/scripts").join(name).with_extension("txt");
     let expected = fs::read_to_string(&path).unwrap();
     let actual = run(&expected);
     if std::env::var("RAFT_SCRIPTS").is_ok_and(|value| value == "write") {
@@ -83,8 +80,7 @@ macro_rules! scripts {
         /// Checks that every script has a test, because a script that no test runs can't fail.
         #[test]
         fn every_script_is_run() {
-            let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
-            let mut files: Vec<String> = fs::read_dir(folder)
+            let mut files: Vec<String> = fs::read_dir("tests/scripts")
                 .unwrap()
                 .map(|file| file.unwrap().path())
                 .filter(|path| path.extension().is_some_and(|extension| extension == "txt"))

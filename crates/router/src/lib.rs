@@ -6,7 +6,7 @@
 //! coordination store and learns from data nodes' answers which replica leads a shard. It can lose
 //! all of this state at any moment and rebuild it.
 //!
-//! The folders are layers. Each uses only those below it, which `tests/router/layers.rs` checks.
+//! The folders are layers. Each uses only those below it, which `tools/tidy` checks.
 //!
 //! | layer | does |
 //! |---|---|

@@ -8,7 +8,8 @@
 //! generated code is checked in, so that builds of the product need no protobuf compiler. The
 //! generator is a separate crate because it must also run while `api` does not compile.
 
-use std::path::Path;
+use std::io;
+use std::path::PathBuf;
 
 /// The generated files, from the build script.
 const FILES: [(&str, &[u8]); 3] = [
@@ -26,14 +27,16 @@ const FILES: [(&str, &[u8]); 3] = [
     ),
 ];
 
-const CHECKED_IN: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/../../crates/api/src/generated"
-);
+/// The folder of the generated files, in the checkout in which cargo runs this program.
+fn checked_in() -> io::Result<PathBuf> {
+    let own = std::env::var_os("CARGO_MANIFEST_DIR");
+    let own = own.ok_or_else(|| io::Error::other("use `cargo run -p api-codegen`"))?;
+    Ok(PathBuf::from(own).join("../../crates/api/src/generated"))
+}
 
-fn main() -> std::io::Result<()> {
+fn main() -> io::Result<()> {
     for (name, contents) in FILES {
-        std::fs::write(Path::new(CHECKED_IN).join(name), contents)?;
+        std::fs::write(checked_in()?.join(name), contents)?;
     }
     Ok(())
 }
@@ -45,7 +48,7 @@ mod tests {
     #[test]
     fn checked_in_code_matches_the_protobuf_files() {
         for (name, contents) in FILES {
-            let checked_in = std::fs::read(Path::new(CHECKED_IN).join(name)).unwrap();
+            let checked_in = std::fs::read(checked_in().unwrap().join(name)).unwrap();
             assert!(
                 checked_in == contents,
                 "crates/api/src/generated/{name} is out of date: run `cargo run -p api-codegen`"

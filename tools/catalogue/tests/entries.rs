@@ -19,10 +19,9 @@ fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
 
 /// The names in `mutant!(…)` in the code (not in comments) of all crates.
 fn named_in_code() -> BTreeSet<String> {
-    let own = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut files = Vec::new();
     for parent in ["../../crates", "../../tools"] {
-        for entry in std::fs::read_dir(own.join(parent)).unwrap() {
+        for entry in std::fs::read_dir(parent).unwrap() {
             let entry = entry.unwrap();
             let folder = entry.path().join("src");
             if folder.is_dir() {
@@ -74,7 +73,7 @@ fn every_mutant_has_a_site_and_every_site_a_mutant() {
 
 #[test]
 fn a_crate_that_must_catch_a_mutant_has_a_test_that_names_it() {
-    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../crates");
+    let crates = Path::new("../../crates");
     for entry in ALL {
         let CaughtBy::Test(name) = entry.caught_by else {
             continue;

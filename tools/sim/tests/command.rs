@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use sim::run::Report;
 
 fn sim(arguments: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_sim"))
+    Command::new(std::env::var_os("CARGO_BIN_EXE_sim").unwrap())
         .args(arguments)
         .output()
         .unwrap()

@@ -6,8 +6,10 @@ use std::net::TcpListener;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
+use crate::checkout::binary;
+
 fn command(arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_minidynamo"));
+    let mut command = Command::new(binary());
     // The tests' own environment must not change the results.
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("MINIDYNAMO_")) {
         command.env_remove(name);
@@ -76,7 +78,7 @@ fn a_server_stops_cleanly_when_its_parent_is_killed() {
     let script = "MINIDYNAMO_PARENT_PID=$$ \"$0\" dev --nodes 1 --port 0 --listen 127.0.0.1:0 \
                   --admin-listen 127.0.0.1:0 & echo $!; wait";
     let shell = Command::new("/bin/sh")
-        .args(["-c", script, env!("CARGO_BIN_EXE_minidynamo")])
+        .args(["-c", script, binary()])
         .env_clear()
         .env("TMPDIR", temporary.path())
         .stdout(Stdio::piped())

@@ -11,6 +11,8 @@ use tokio_stream::wrappers::TcpListenerStream;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::checkout::binary;
+
 #[derive(Debug, Default)]
 struct Script {
     /// The error for writes and reads.
@@ -139,7 +141,7 @@ async fn run(script: Script, arguments: &[&str]) -> (Output, Seen) {
             .add_service(KeyValueServer::new(Router(Arc::clone(&script))))
             .serve_with_incoming(TcpListenerStream::new(listener)),
     );
-    let output = tokio::process::Command::new(env!("CARGO_BIN_EXE_minidynamo"))
+    let output = tokio::process::Command::new(binary())
         .args(arguments)
         .args(["--router", &address])
         .kill_on_drop(true)

@@ -8,7 +8,7 @@
 
 use std::fs;
 
-use crate::documents::root;
+use crate::checkout::root;
 use crate::references::check_page;
 
 const SIZES: [(i64, &str); 4] = [

@@ -1,10 +1,9 @@
-//! Checks that need no ZooKeeper: the command line, the documents, and rules for the source.
+//! Checks that need no ZooKeeper: the command line, and the pages that the code generates.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+#[path = "../e2e/support/checkout.rs"]
+mod checkout;
 mod cli_binary;
 mod cli_transactions;
-mod dependencies;
-mod documents;
 mod limits;
-mod locks;
 mod references;

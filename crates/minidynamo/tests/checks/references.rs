@@ -1,12 +1,13 @@
 //! Generates the pages of `docs/reference` that come from the code.
 
 mod commands;
+mod errors;
 mod monitoring;
 mod settings;
 
 use std::fs;
 
-use crate::documents::root;
+use crate::checkout::root;
 
 /// Fails if `docs/reference/PAGE` is stale, and writes the new page, which only has to be committed.
 ///

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::backup_commands::{fails, ok};
 use crate::console::console_address;
-use crate::support::{BINARY, Cli, Directory, Output, dev, eventually};
+use crate::support::{Cli, Directory, Output, binary, dev, eventually};
 
 const WITHIN: Duration = Duration::from_mins(1);
 const ITEM_KEY: &str = "private-key";
@@ -22,7 +22,7 @@ const NEW_VALUE: &str = "private-new-value";
 
 /// Appends a key to the file, and returns its id.
 pub(crate) async fn create_key(file: &str) -> String {
-    let output = Output::of(BINARY, &["backup", "key", "create", file]).await;
+    let output = Output::of(binary(), &["backup", "key", "create", file]).await;
     assert_eq!(output.code, 0, "{output:?}");
     output.stdout.trim().to_owned()
 }

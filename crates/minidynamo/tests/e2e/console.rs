@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -10,7 +9,9 @@ use tokio::net::TcpStream;
 use tokio::process::Command;
 
 use crate::backup_keys::create_key;
-use crate::support::{ClusterOptions, Directory, Output, Process, admin_address, dev, eventually};
+use crate::support::{
+    ClusterOptions, Directory, Output, Process, admin_address, crate_folder, dev, eventually,
+};
 
 const KEYS: &str = r#"
 [[key]]
@@ -58,7 +59,7 @@ async fn a_browser_works_with_tables_and_items_and_sees_a_node_die() {
     local.start().await;
     let local_console = console_address(&local).await;
 
-    let own = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let own = crate_folder();
     let victim = &cluster.nodes[0];
     let mut node = Command::new("node");
     node.arg(own.join("tests/e2e/console/browser.cjs"))

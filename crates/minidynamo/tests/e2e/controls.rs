@@ -2,19 +2,17 @@
 //!
 //! The tests themselves are the cases in `controls/`, because their clients are AWS's SDKs.
 
-use std::path::Path;
-
 use tokio::process::Command;
 
-use crate::support::{BINARY, Output, Scale};
+use crate::support::{Output, Scale, binary, crate_folder};
 
 async fn check(arguments: &[&str]) {
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let here = crate_folder();
     let mut pytest = Command::new("python3");
     pytest
         .args(["-B", "-m", "pytest", "-q", "--tb=short"])
         .args(["-p", "no:cacheprovider"])
-        .arg(format!("--binary={BINARY}"))
+        .arg(format!("--binary={}", binary()))
         .args(arguments)
         .current_dir(here.join("tests/e2e/controls"))
         .env("PYTHONPATH", here.join("../../target/programs/python"))

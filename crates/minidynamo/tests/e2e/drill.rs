@@ -2,19 +2,17 @@
 //!
 //! The test itself is `drill/check.py`, because it takes the list of settings from AWS's SDK.
 
-use std::path::Path;
-
 use tokio::process::Command;
 
-use crate::support::{BINARY, Output};
+use crate::support::{Output, binary, crate_folder};
 
 async fn drill(role: &str) {
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let here = crate_folder();
     let mut check = Command::new("python3");
     check
         .arg("-B")
         .arg(here.join("tests/e2e/drill/check.py"))
-        .args([BINARY, role])
+        .args([binary(), role])
         .env("PYTHONPATH", here.join("../../target/runners/python"));
     let output = Output::of_scenario(check).await;
     assert_eq!(output.code, 0, "{}\n{}", output.stdout, output.stderr);

@@ -1,14 +1,14 @@
 //! DynamoDB's protocol with its real clients. `scripts/prerequisites` installs them.
 
 use std::os::unix::fs::symlink;
-use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 use tokio::process::Command;
 
 use crate::support::{
-    Cli, ClusterOptions, Directory, Http, Output, dev, eventually, free_port, node_id_in,
+    Cli, ClusterOptions, Directory, Http, Output, binary, dev, eventually, free_port, node_id_in,
+    root,
 };
 
 /// `ADD n :one` on the item `a`.
@@ -307,7 +307,7 @@ async fn an_access_key_allows_what_its_file_says() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_shop_loses_nothing_while_a_data_node_and_its_router_are_killed_and_come_back() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let root = root();
     let installed = root.join("target/programs");
     let mut cluster = ClusterOptions::new(3, 0).prepare().await;
     // The router returns at the same address, as under a service manager.
@@ -448,11 +448,7 @@ async fn an_exported_table_is_imported_with_its_indexes_and_a_put_can_expire() {
         (put.code == 0).then_some(()).ok_or(put.stderr)
     })
     .await;
-    let program = format!(
-        "{} --router {}",
-        env!("CARGO_BIN_EXE_minidynamo"),
-        dev.address()
-    );
+    let program = format!("{} --router {}", binary(), dev.address());
     // A table that got its index later can have such an item.
     let unfit = json!({ "Item": { "city": { "N": "1" }, "id": { "S": "bob" } } });
     let copy = format!("({program} export people; echo '{unfit}') | {program} import copy");

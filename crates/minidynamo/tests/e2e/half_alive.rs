@@ -8,7 +8,8 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use crate::support::{
-    BINARY, Cluster, ClusterOptions, Http, Output, admin_address, eventually, http_get, metrics_of,
+    Cluster, ClusterOptions, Http, Output, admin_address, binary, crate_folder, eventually,
+    http_get, metrics_of,
 };
 
 const TIMEOUT: Duration = Duration::from_mins(2);
@@ -16,7 +17,8 @@ const TIMEOUT: Duration = Duration::from_mins(2);
 /// Three data nodes with the library `faults.c`, and a router.
 async fn prepare(arguments: &[&str]) -> Cluster {
     let mut cluster = ClusterOptions::new(0, 1).prepare().await;
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/half_alive/faults.c");
+    let source = crate_folder().join("tests/e2e/half_alive/faults.c");
+    let source = source.to_str().unwrap();
     let library = cluster
         .directory
         .path()
@@ -104,7 +106,9 @@ async fn a_node_with_a_hung_read_hands_over_and_exits_once_that_is_safe() {
 async fn indexes_go_on_after_a_panic_of_their_task() {
     let mut cluster = prepare(&[]).await;
     let search = "nm --no-sort --print-size \"$0\" | grep ' [tT] .*6upkeep.*10Dispatcher4tick17h'";
-    let symbol = Output::of_words(&["sh", "-c", search, BINARY]).await.stdout;
+    let symbol = Output::of_words(&["sh", "-c", search, binary()])
+        .await
+        .stdout;
     assert_eq!(symbol.lines().count(), 1, "{symbol}");
     for node in &mut cluster.nodes {
         node.set_variable("PANIC_IN", &symbol);

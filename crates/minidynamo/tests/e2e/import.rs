@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::support::{BINARY, Cli, Directory, Http, Process, eventually};
+use crate::support::{Cli, Directory, Http, Process, binary, eventually, root};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_seed_fills_an_empty_database_and_the_later_of_two_items_stays() {
@@ -46,8 +46,8 @@ async fn a_seed_fills_an_empty_database_and_the_later_of_two_items_stays() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_example_calls_its_handler_and_a_faulty_template_creates_nothing() {
     let directory = Directory::of_this_test();
-    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/lambda");
-    let binaries = Path::new(BINARY).parent().unwrap().display();
+    let example = root().join("examples/lambda").display().to_string();
+    let binaries = Path::new(binary()).parent().unwrap().display();
     let flags = ["-port", "0", "--parameter", "Stage=qa"];
     let mut local = Process::new(&directory, "local", flags)
         .with_variable(

@@ -2,16 +2,16 @@
 //!
 //! The test itself is `laptop/check.py`, because Python has pseudo-terminals.
 
-use crate::support::{BINARY, Output};
+use crate::support::{Output, binary, crate_folder};
 
-const CHECK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/laptop/check.py");
 /// The exit code of `check.py` if this user or kernel can't create a network namespace.
 const SKIPPED: i32 = 77;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dev_and_local_suit_a_laptop_and_a_container() {
     let mut python = tokio::process::Command::new("python3");
-    python.args(["-B", CHECK, BINARY]);
+    let check = crate_folder().join("tests/e2e/laptop/check.py");
+    python.arg("-B").arg(check).arg(binary());
     let output = Output::of_scenario(python).await;
     if output.code == SKIPPED {
         return crate::support::skip(&output.stdout);

@@ -6,7 +6,7 @@ use client::{Client, Consistency};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-use crate::support::{BINARY, Cli, Directory, Http, dev};
+use crate::support::{Cli, Directory, Http, binary, dev};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_largest_value_survives_export_and_import_but_put_item_refuses_it() {
@@ -26,7 +26,7 @@ async fn the_largest_value_survives_export_and_import_but_put_item_refuses_it() 
     let exported = Cli::new(dev.address()).ok(&["export", "people"]).await;
     let file = directory.path().join("people.json");
     fs::write(&file, &exported).unwrap();
-    let mut import = Command::new(BINARY);
+    let mut import = Command::new(binary());
     import.args(["--router", dev.address(), "import", "copy"]);
     let status = import.stdin(File::open(file).unwrap()).status().await;
     assert!(status.unwrap().success());

@@ -10,7 +10,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::process::Command;
 
 use crate::dev::disk_use;
-use crate::support::{BINARY, Directory, Http, Output, Process, eventually, free_port, http_get};
+use crate::support::{Directory, Http, Output, Process, binary, eventually, free_port, http_get};
 
 const WITHIN: Duration = Duration::from_secs(30);
 
@@ -224,7 +224,7 @@ async fn a_mistake_gets_one_line_of_advice_and_changes_nothing() {
             "such as -port ",
         ),
     ] {
-        let mut command = Command::new(BINARY);
+        let mut command = Command::new(binary());
         command
             .arg("local")
             .args(flags.split(' '))

@@ -9,7 +9,7 @@ use coordination::CreateMode;
 use serde_json::json;
 
 use crate::support::{
-    BINARY, Cli, ClusterOptions, Directory, Http, Output, Sample, dev, eventually,
+    Cli, ClusterOptions, Directory, Http, Output, Sample, binary, dev, eventually,
 };
 
 /// When each file and directory was last changed.
@@ -34,7 +34,7 @@ async fn a_killed_cluster_of_format_1_is_migrated_with_all_its_writes() {
     for option in ["--listen", "--admin-listen", "--dynamodb-listen"] {
         start.extend([option, "127.0.0.1:0"]);
     }
-    Output::of(BINARY, &start)
+    Output::of(binary(), &start)
         .await
         .assert_failed(1, "minidynamo migrate");
 

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use crate::support::{
-    BINARY, Cluster, ClusterOptions, Output, Process, eventually, free_port, http_get,
+    Cluster, ClusterOptions, Output, Process, binary, eventually, free_port, http_get,
 };
 
 /// Runs a data node that must fail to start, on free ports.
@@ -22,7 +22,7 @@ async fn datanode(zookeeper: &str, data_dir: &str, more: &[&str]) -> Output {
         arguments.push("--listen=127.0.0.1:0");
     }
     arguments.extend(more);
-    Output::of(BINARY, &arguments).await
+    Output::of(binary(), &arguments).await
 }
 
 /// Checks that the process failed, printed nothing on stdout, and that its last line on stderr
@@ -163,7 +163,7 @@ async fn a_port_in_use_is_named() {
     ] {
         let mut all = vec!["router", "--zookeeper", &zookeeper];
         all.extend(arguments);
-        did_not_start(&Output::of(BINARY, &all).await, 1, &[&address]);
+        did_not_start(&Output::of(binary(), &all).await, 1, &[&address]);
     }
 }
 

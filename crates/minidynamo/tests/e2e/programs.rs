@@ -3,9 +3,8 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::Path;
 
-use crate::support::{Cli, Directory, Output, Process, dev};
+use crate::support::{Cli, Directory, Output, Process, dev, root};
 
 const README: &str = include_str!("../../../../README.md");
 const PAGE: &str = include_str!("../../../../examples/grpc/README.md");
@@ -30,7 +29,7 @@ async fn check(
     example: &str,
 ) {
     let language = heading.to_lowercase();
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let root = root();
     let project = directory.path().join(&language);
     fs::create_dir(&project).unwrap();
     symlink(root.join("crates/api/proto"), project.join("proto")).unwrap();

@@ -1,8 +1,6 @@
 //! Runs the console sessions of the documentation unchanged, with `scripts/console-session`.
 
-use crate::support::{BINARY, ClusterOptions, Directory, Output, free_port};
-
-const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
+use crate::support::{ClusterOptions, Directory, Output, binary, free_port, root};
 
 async fn run(pages: &[&str], options: &[&str]) -> Output {
     let mut script = tokio::process::Command::new("python3");
@@ -11,7 +9,7 @@ async fn run(pages: &[&str], options: &[&str]) -> Output {
     for page in pages {
         script.arg("--page").arg(page);
     }
-    script.args(options).arg(BINARY).current_dir(ROOT);
+    script.args(options).arg(binary()).current_dir(root());
     Output::of_scenario(script).await
 }
 

@@ -8,7 +8,7 @@ use api::{Error, Reason};
 use bytes::Bytes;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::support::{BINARY, Cluster, ClusterOptions, Failure, Output, eventually};
+use crate::support::{Cluster, ClusterOptions, Failure, Output, binary, eventually};
 
 const KIB: usize = 1024;
 
@@ -100,7 +100,7 @@ async fn keys_and_values_outside_the_limits_are_refused() {
 }
 
 async fn put_from_stdin(cluster: &Cluster, value: &[u8]) -> Output {
-    let mut child = tokio::process::Command::new(BINARY)
+    let mut child = tokio::process::Command::new(binary())
         .args([
             "--router",
             cluster.routers[0].address(),

@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use tokio::process::Command;
 
 use crate::metrics::CERTIFICATE_EXPIRY;
-use crate::support::{BINARY, Directory, Output, admin_address, dev, eventually, metrics_of};
+use crate::support::{Directory, Output, admin_address, binary, dev, eventually, metrics_of, root};
 
 #[tokio::test(flavor = "multi_thread")]
 #[allow(clippy::too_many_lines)] // One session, step by step.
@@ -18,7 +18,7 @@ async fn one_switch_secures_dev_and_its_files_are_read_again() {
     let run = async |line: &str, variables: &[(&str, &str)]| {
         let mut words = line.split(' ');
         let program = words.next().filter(|it| *it != "minidynamo");
-        let mut command = Command::new(program.unwrap_or(BINARY));
+        let mut command = Command::new(program.unwrap_or(binary()));
         command.args(words).current_dir(directory.path());
         command.env_clear().envs(variables.iter().copied());
         Output::of_command(command).await
@@ -72,8 +72,8 @@ async fn one_switch_secures_dev_and_its_files_are_read_again() {
             .contains("shop-orders")
     );
     let aws = format!(
-        "{}/../../target/programs/aws --region local --endpoint-url {} dynamodb describe-endpoints",
-        env!("CARGO_MANIFEST_DIR"),
+        "{}/target/programs/aws --region local --endpoint-url {} dynamodb describe-endpoints",
+        root().display(),
         dev.dynamodb_address()
     );
     assert!(ok(&aws, &shop).await.contains(r#""127.0.0.1:"#));

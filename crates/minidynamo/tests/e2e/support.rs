@@ -17,6 +17,7 @@
 //! directory. With `MINIDYNAMO_SOAK=1` tests run their long forms ([`Scale`]).
 
 mod admin;
+mod checkout;
 mod cli;
 mod cluster;
 mod directory;
@@ -33,6 +34,7 @@ mod workload;
 mod zookeeper;
 
 pub(crate) use admin::{controller, create_until_there, delete_until_gone};
+pub(crate) use checkout::{binary, crate_folder, root};
 pub(crate) use cli::{Cli, Output};
 pub(crate) use cluster::{Cluster, ClusterOptions, Shards};
 pub(crate) use directory::Directory;
@@ -40,7 +42,7 @@ pub(crate) use eventually::{eventually, now_and_then};
 pub(crate) use http::{Http, admin_address, http_get, metrics_of};
 pub(crate) use kv::{Failure, Kv, Tables};
 pub(crate) use node::Direct;
-pub(crate) use process::{BINARY, Process, dev};
+pub(crate) use process::{Process, dev};
 pub(crate) use residue::{
     OnDisk, assert_nothing_left, assert_settled, node_id_in, shards_on, table_files_in,
 };

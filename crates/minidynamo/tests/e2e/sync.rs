@@ -2,15 +2,18 @@
 //!
 //! The tests themselves are the cases of `sync/check.py`, because their client is boto3.
 
-use crate::support::{BINARY, Output};
+use crate::support::{Output, binary, crate_folder};
 
-const CHECK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/sync/check.py");
 /// The exit code of `check.py` if this machine can't run the case.
 const SKIPPED: i32 = 77;
 
 async fn check(case: &str) {
     let mut python = tokio::process::Command::new("python3");
-    python.args(["-B", CHECK, case, "--binary", BINARY]);
+    let check = crate_folder().join("tests/e2e/sync/check.py");
+    python
+        .arg("-B")
+        .arg(check)
+        .args([case, "--binary", binary()]);
     // The program has its own time limits, at which it prints the logs.
     let output = Output::from(python.kill_on_drop(true).output().await.unwrap());
     if output.code == SKIPPED {

@@ -2,15 +2,15 @@
 //!
 //! The test itself is `terminal/check.py`, because Python has pseudo-terminals.
 
-use crate::support::{BINARY, Output};
+use crate::support::{Output, binary, crate_folder};
 
-const CHECK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/terminal/check.py");
 /// The exit code of `check.py` if this user or kernel can't create a network namespace.
 const SKIPPED: i32 = 77;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_terminal_finds_local_and_gets_output_that_fits_but_a_script_gets_neither() {
-    let output = Output::of("python3", &[CHECK, BINARY]).await;
+    let check = crate_folder().join("tests/e2e/terminal/check.py");
+    let output = Output::of("python3", &[check.to_str().unwrap(), binary()]).await;
     if output.code == SKIPPED {
         return crate::support::skip(&output.stdout);
     }

@@ -2,9 +2,7 @@
 //!
 //! The tests themselves are in the folder `three_machines`, because their client is boto3.
 
-use std::path::Path;
-
-use crate::support::{BINARY, Output};
+use crate::support::{Output, binary, crate_folder};
 
 /// The exit code of a script if this user or kernel can't create the machines.
 const SKIPPED: i32 = 77;
@@ -56,9 +54,9 @@ async fn a_cluster_is_upgraded_by_the_collection_and_goes_back() {
 }
 
 async fn run(script: &str) {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/three_machines");
+    let folder = crate_folder().join("tests/e2e/three_machines");
     let mut python = tokio::process::Command::new("python3");
-    python.arg("-B").arg(folder.join(script)).arg(BINARY);
+    python.arg("-B").arg(folder.join(script)).arg(binary());
     // The program has its own time limit, at which it prints the logs.
     let output = Output::from(python.kill_on_drop(true).output().await.unwrap());
     if output.code == SKIPPED {

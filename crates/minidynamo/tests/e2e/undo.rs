@@ -12,7 +12,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
-use crate::support::{BINARY, Cluster, ClusterOptions, Output, eventually};
+use crate::support::{Cluster, ClusterOptions, Output, binary, eventually};
 
 const WITHIN: Duration = Duration::from_secs(90);
 const ITEMS: usize = 300;
@@ -76,7 +76,7 @@ async fn wait_until_undone(client: &Client, id: usize) {
 }
 
 fn spawn(cluster: &Cluster, routers: &[String], arguments: &[&str]) -> Child {
-    let mut command = Command::new(BINARY);
+    let mut command = Command::new(binary());
     command
         .args(["--output=json", "--router", &routers.join(",")])
         .args(arguments);

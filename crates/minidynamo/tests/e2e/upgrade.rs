@@ -30,10 +30,11 @@ use serde_json::{Value, json};
 
 use self::grown::Grown;
 use self::orders::Orders;
-use crate::support::{Cli, ClusterOptions, Directory, Http, Process, Sample, eventually};
+use crate::support::{
+    Cli, ClusterOptions, Directory, Http, Process, Sample, crate_folder, eventually,
+};
 
 const WITHIN: Duration = Duration::from_secs(60);
-const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/upgrade/data.tar.gz");
 /// Items with attributes, in the order of their keys.
 const ORDERS: [&str; 3] = [
     r#"{"at":{"N":"-1500000000000000000000000000000"},"customer":{"S":"ada"},"paid":{"BOOL":true},"with":{"NULL":true}}"#,
@@ -53,7 +54,8 @@ async fn start(directory: &Directory, data: &Path) -> (Process, Cli) {
 
 fn tar(arguments: &[&str], data: &Path) {
     let mut tar = Command::new("tar");
-    tar.args(arguments).arg(ARCHIVE).arg("-C").arg(data);
+    let archive = crate_folder().join("tests/e2e/upgrade/data.tar.gz");
+    tar.args(arguments).arg(archive).arg("-C").arg(data);
     let packs = arguments.contains(&"--create");
     let status = tar.args(packs.then_some(".")).status().unwrap();
     assert!(status.success());

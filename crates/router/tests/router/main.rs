@@ -16,7 +16,6 @@ mod direct;
 mod features;
 mod holes;
 mod jobs;
-mod layers;
 mod life;
 mod listener;
 mod memory;

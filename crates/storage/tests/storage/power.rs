@@ -25,7 +25,6 @@ mod suite;
 mod trace;
 mod workload;
 
-use std::path::Path;
 use std::process::Command;
 
 use rand::rngs::StdRng;
@@ -207,7 +206,7 @@ fn sample(archive: &str, folder: &str, digest: u64) -> Machine {
     let unpacked = tempfile::tempdir().unwrap();
     let mut tar = Command::new("tar");
     tar.arg("-xf")
-        .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join(archive))
+        .arg(std::path::absolute(archive).unwrap())
         .arg(format!("{folder}/store"));
     assert!(tar.current_dir(&unpacked).status().unwrap().success());
     let root = unpacked.path().join(folder);

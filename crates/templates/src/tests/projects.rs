@@ -370,7 +370,7 @@ Parameters: {P: {Type: 'AWS::SSM::Parameter::Value<String>', Default: /p}}",
 #[test]
 fn a_service_gives_what_serverless_packages() {
     let summary = |name: &str| {
-        let path = format!("{}/samples/serverless/{name}", env!("CARGO_MANIFEST_DIR"));
+        let path = format!("samples/serverless/{name}");
         let text = std::fs::read_to_string(&path).unwrap();
         let found = read(&[template(&path, &text)], &Parameters::new()).unwrap();
         let tables: Vec<_> = found.tables.into_iter().map(|it| it.properties).collect();

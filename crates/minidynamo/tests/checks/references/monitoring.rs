@@ -8,7 +8,7 @@ use std::io::Write as _;
 use std::process::Command;
 
 use super::{check_page, markdown, read, row};
-use crate::documents::root;
+use crate::checkout::root;
 
 const METRICS: &str = "\
 Every process serves metrics for Prometheus at `/metrics` on its admin port. \

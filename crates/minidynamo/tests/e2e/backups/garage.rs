@@ -6,12 +6,13 @@ use std::path::Path;
 use super::{Place, WITHIN, contract};
 use crate::support::{Directory, Output, Process, eventually, free_port};
 
-const PROGRAM: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/../../target/programs/garage/bin/garage"
-);
 const KEY: &str = "GK0123456789abcdef01234567";
 const SECRET: &str = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
+
+fn program() -> String {
+    let path = crate::support::root().join("target/programs/garage/bin/garage");
+    path.display().to_string()
+}
 
 pub(super) struct Garage {
     pub(super) process: Process,
@@ -22,7 +23,7 @@ pub(super) struct Garage {
 impl Garage {
     /// Says that the test is skipped, if not.
     pub(super) fn is_installed() -> bool {
-        let exists = Path::new(PROGRAM).exists();
+        let exists = Path::new(&program()).exists();
         if !exists {
             crate::support::skip("it needs garage, which scripts/test installs with micromamba");
         }
@@ -49,7 +50,7 @@ impl Garage {
         );
         fs::write(&configuration, settings).unwrap();
         let mut process = Process::new(directory, "garage", ["-c", &configuration, "server"]);
-        process.set_binary(PROGRAM);
+        process.set_binary(&program());
         process.spawn();
         let garage = Self {
             process,
@@ -75,7 +76,7 @@ impl Garage {
         let mut arguments = vec!["-c", &self.configuration];
         arguments.extend(words.split(' '));
         eventually(words, WITHIN, || async {
-            let output = Output::of(PROGRAM, &arguments).await;
+            let output = Output::of(&program(), &arguments).await;
             (output.code == 0)
                 .then_some(output.stdout)
                 .ok_or(output.stderr)

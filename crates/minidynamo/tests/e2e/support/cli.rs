@@ -7,7 +7,7 @@ use futures::future::try_join3;
 use tokio::io::copy;
 use tokio::process::Command;
 
-use super::process::BINARY;
+use super::binary;
 
 /// Runs commands with these routers.
 #[derive(Clone)]
@@ -35,7 +35,7 @@ impl Cli {
     pub(crate) async fn run(&self, arguments: &[&str]) -> Output {
         let mut all = vec!["--router", &self.routers];
         all.extend(arguments);
-        Output::of(BINARY, &all).await
+        Output::of(binary(), &all).await
     }
 
     /// Runs a command that must succeed and returns what it printed.

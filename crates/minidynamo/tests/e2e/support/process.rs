@@ -9,14 +9,12 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::sync::mpsc;
 
-use super::{Directory, eventually};
+use super::{Directory, binary, eventually};
 
 /// How long a process may take to become ready, if ZooKeeper and its peers are running.
 const READY: Duration = Duration::from_secs(30);
 /// How many lines of stderr are printed when a test fails.
 const TAIL: usize = 40;
-
-pub(crate) const BINARY: &str = env!("CARGO_BIN_EXE_minidynamo");
 
 /// A process that can be killed and restarted with the same arguments.
 ///
@@ -44,7 +42,7 @@ impl Process {
         name: &str,
         arguments: impl IntoIterator<Item = S>,
     ) -> Self {
-        let mut command = vec![BINARY.to_owned()];
+        let mut command = vec![binary().to_owned()];
         command.extend(arguments.into_iter().map(Into::into));
         Self {
             may_panic: false,

@@ -1,11 +1,11 @@
 //! Data directories of `dev` that earlier releases wrote. All were ended by `SIGKILL`.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 use serde_json::Value;
 
-use super::{Cli, Directory, table_files_in};
+use super::{Cli, Directory, crate_folder, table_files_in};
 
 /// A data directory with three nodes, and a description of its content.
 pub(crate) struct Sample {
@@ -20,7 +20,7 @@ impl Sample {
         let name = format!("tests/e2e/upgrade/dev-{release}.tar.xz");
         let mut tar = Command::new("tar");
         tar.args(["--extract", "--no-same-owner", "--touch", "--file"]);
-        tar.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join(name));
+        tar.arg(crate_folder().join(name));
         assert!(
             tar.arg("-C")
                 .arg(directory.path())

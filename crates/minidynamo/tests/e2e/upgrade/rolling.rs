@@ -9,7 +9,7 @@ use super::{WITHIN, assert_refused, assert_state};
 use crate::replacing::{TABLE, all_work, load};
 use crate::splits::split;
 use crate::support::{
-    BINARY, Cluster, ClusterOptions, Output, Process, Workload, create_until_there, eventually,
+    Cluster, ClusterOptions, Output, Process, Workload, binary, create_until_there, eventually,
     node_id_in, table_files_in,
 };
 
@@ -31,7 +31,7 @@ impl Version {
     fn binary(self) -> String {
         match self {
             Self::Old => std::env::var("MINIDYNAMO_LAST_RELEASE").unwrap(),
-            Self::Compatible | Self::New => BINARY.to_owned(),
+            Self::Compatible | Self::New => binary().to_owned(),
         }
     }
 

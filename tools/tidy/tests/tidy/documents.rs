@@ -1,29 +1,9 @@
 //! Checks that the documents match the code and the files.
 
-use std::fmt::Write as _;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use api::Reason;
-
-pub(crate) fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
-}
-
-/// All files with this ending below a directory.
-pub(crate) fn files(directory: &Path, ending: &str, found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(directory).unwrap() {
-        let path = entry.unwrap().path();
-        let name = path.file_name().unwrap().to_string_lossy().into_owned();
-        if path.is_dir() {
-            if !["target", "node_modules"].contains(&name.as_str()) && !name.starts_with('.') {
-                files(&path, ending, found);
-            }
-        } else if name.ends_with(ending) {
-            found.push(path);
-        }
-    }
-}
+use crate::checkout::{files, root};
 
 /// The targets of Markdown links to files.
 fn links(text: &str) -> Vec<&str> {
@@ -128,44 +108,6 @@ fn every_test_that_the_requirements_name_exists() {
         count += 1;
     }
     assert!(count > 20, "only {count} tests are named");
-}
-
-/// If the table differs, the test writes a new one, which only has to be committed.
-#[test]
-fn every_reason_of_an_error_is_documented() {
-    let path = root().join("docs/reference/errors.md");
-    let text = fs::read_to_string(&path).unwrap();
-    let (before, rest) = text.split_once("documents.rs. -->\n").unwrap();
-    let (_, after) = rest.split_once("<!-- end of the table -->").unwrap();
-    let mut table =
-        "\n| reason | gRPC code | exit code | what happened | what to do |\n|---|---|---|---|---|\n"
-            .to_owned();
-    for &reason in Reason::ALL {
-        let code = upper_snake(&format!("{:?}", reason.code()));
-        let (exit, meaning, advice) = (reason.exit_code(), reason.meaning(), reason.advice());
-        writeln!(
-            table,
-            "| `{reason}` | `{code}` | {exit} | {meaning} | {advice} |"
-        )
-        .unwrap();
-    }
-    let right = format!("{before}documents.rs. -->\n{table}\n<!-- end of the table -->{after}");
-    if text != right {
-        fs::write(&path, right).unwrap();
-        panic!("docs/reference/errors.md was out of date and is written anew: commit it");
-    }
-}
-
-/// The gRPC form of a status code: `DataLoss` is `DATA_LOSS`.
-fn upper_snake(name: &str) -> String {
-    let mut upper = String::new();
-    for letter in name.chars() {
-        if letter.is_uppercase() && !upper.is_empty() {
-            upper.push('_');
-        }
-        upper.push(letter.to_ascii_uppercase());
-    }
-    upper
 }
 
 #[test]

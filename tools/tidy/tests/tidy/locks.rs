@@ -1,9 +1,8 @@
 //! Servers take their blocking locks from the crate `locks`, whose test build checks their order.
 
 use std::fs;
-use std::path::Path;
 
-use crate::documents::files;
+use crate::checkout::{files, root};
 
 /// Paths in `crates` that are no part of a server, or wrap the libraries.
 const EXEMPT: [&str; 5] = [
@@ -32,11 +31,11 @@ fn takes_unchecked_lock(statement: &str) -> bool {
 fn no_server_takes_a_lock_past_the_check() {
     assert!(takes_unchecked_lock("use std::sync::{Arc, Mutex}"));
     let mut paths = Vec::new();
-    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    files(crates, ".rs", &mut paths);
+    let crates = root().join("crates");
+    files(&crates, ".rs", &mut paths);
     assert!(paths.len() > 100, "{paths:?}");
     paths.retain(|path| {
-        let name = path.strip_prefix(crates).unwrap().to_string_lossy();
+        let name = path.strip_prefix(&crates).unwrap().to_string_lossy();
         let source = fs::read_to_string(path).unwrap();
         !EXEMPT.iter().any(|it| name.contains(it)) && source.split(';').any(takes_unchecked_lock)
     });

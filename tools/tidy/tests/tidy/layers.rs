@@ -4,9 +4,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::checkout;
+
 /// The modules in one folder.
 struct Layers {
-    /// Relative to this crate.
+    /// Relative to the checkout.
     folder: &'static str,
     /// The folder's path in code.
     root: &'static str,
@@ -17,14 +19,14 @@ struct Layers {
 }
 
 const ROUTER: Layers = Layers {
-    folder: "src",
+    folder: "crates/router/src",
     root: "crate::",
     modules: &[&["core"], &["work"], &["front"]],
     assembly: &["bench_support", "lib", "registration", "router"],
 };
 
 const WORKER: Layers = Layers {
-    folder: "../datanode/src/worker",
+    folder: "crates/datanode/src/worker",
     root: "crate::worker::",
     modules: &[
         &["input", "log_budget", "log_size", "output", "status"],
@@ -63,7 +65,7 @@ const WORKER: Layers = Layers {
 };
 
 const DATA_NODE: Layers = Layers {
-    folder: "../datanode/src",
+    folder: "crates/datanode/src",
     root: "crate::",
     modules: &[
         // The decisions, with the operations and messages that they are about.
@@ -109,7 +111,7 @@ const DATA_NODE: Layers = Layers {
 };
 
 const UPKEEP: Layers = Layers {
-    folder: "../datanode/src/upkeep",
+    folder: "crates/datanode/src/upkeep",
     root: "crate::upkeep::",
     modules: &[
         &["links"],
@@ -149,7 +151,7 @@ fn upward<'a>(code: &'a str, root: &str, depth: usize, allowed: &[&str]) -> Vec<
 }
 
 fn check(layers: &Layers) {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(layers.folder);
+    let source = checkout::root().join(layers.folder);
     let mut found = Vec::new();
     for file in files(&source) {
         let module = file.strip_prefix(&source).unwrap().with_extension("");

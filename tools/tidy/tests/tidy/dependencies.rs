@@ -4,8 +4,9 @@
 //! new row, so that its place in the architecture is a deliberate decision.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 use std::process::Command;
+
+use crate::checkout::root;
 
 /// The crates that find hangs.
 const FOR_ALL: [&str; 3] = ["locks", "pulse", "watchdog"];
@@ -106,6 +107,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ("api-codegen", &[], &["lsm-tree", "zookeeper-client"]),
     ("commit", &[], &[]),
     ("features", &[], &[]),
+    ("tidy", &[], &[]),
     ("locks", &[], &[]),
     ("pulse", &[], &["tokio"]),
     ("watchdog", &["mutants"], &["tonic"]),
@@ -229,8 +231,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
 
 /// The manifests of all crates.
 fn manifests() -> BTreeMap<String, toml::Table> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let entries = ["crates", "tools"].map(|folder| std::fs::read_dir(root.join(folder)).unwrap());
+    let entries = ["crates", "tools"].map(|folder| std::fs::read_dir(root().join(folder)).unwrap());
     let paths = entries.into_iter().flatten();
     let paths = paths.map(|entry| entry.unwrap().path().join("Cargo.toml"));
     paths
@@ -298,7 +299,7 @@ fn a_plain_build_has_no_mutants() {
             .args(["tree", "--offline", "--package", "minidynamo"])
             .args(["--edges", "normal,build", "--prefix", "none"])
             .args(features)
-            .current_dir(env!("CARGO_MANIFEST_DIR"))
+            .current_dir(root())
             .output()
             .unwrap();
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
