@@ -15,7 +15,6 @@ def test_a_server_makes_a_full_handshake_and_exchanges_data(tmp_path: Path) -> N
     subprocess.run(command.split(), cwd=tmp_path, check=True, capture_output=True)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(tmp_path / "cert", tmp_path / "key")
-    context.set_ecdh_curve("X25519")
     ours, theirs = socket.socketpair()
     ours.settimeout(60)
 
