@@ -6,7 +6,8 @@ WORKDIR /source
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/source/target \
-    cargo build --profile dist --locked && install -D target/dist/minidynamo /tree/usr/bin/minidynamo
+    cargo build --profile dist --locked -p minidynamo \
+    && install -D target/dist/minidynamo /tree/usr/bin/minidynamo
 
 # `--build-context binary=FOLDER` replaces this stage, so that nothing is compiled. The folder has bin/minidynamo.
 FROM scratch AS binary

@@ -26,6 +26,6 @@ jobs:
         with:
           python-version: "3.11"
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update
-      - run: cargo build --locked
+      - run: cargo build --locked -p minidynamo
       - run: scripts/console-session target/debug/minidynamo
       - run: scripts/test --quick

@@ -9,9 +9,12 @@ from .elf import check_portable
 from .targets import OLDEST_GLIBC, OLDEST_MACOS, Target, dotted
 from .toolchain import MUSL_LICENCE, install_zigbuild, standard_library
 
+# Other crates of the workspace would turn on features for tests, such as the mutants.
+PRODUCT = ["--locked", "--package=minidynamo"]
+
 
 def compile_binary(target: Target) -> Binary:
-    options = ["--profile", "dist", "--locked", "--message-format=json-render-diagnostics", *standard_library(target)]
+    options = ["--profile", "dist", *PRODUCT, "--message-format=json-render-diagnostics", *standard_library(target)]
     if target.system == "linux":
         # With the debug information, Zig would also strip the names of functions, which backtraces need.
         keep_names = '--config=profile.dist.package.minidynamo.strip="none"'
@@ -29,7 +32,7 @@ def compile_binary(target: Target) -> Binary:
 
 def third_party_notices(target: Target) -> str:
     """Collects the licences of the crates in the binary. Most of them demand that their text goes with each copy."""
-    tree = run("cargo", "tree", "--locked", "--edges=normal,no-proc-macro", "--prefix=none", "--target", target.triple)
+    tree = run("cargo", "tree", *PRODUCT, "--edges=normal,no-proc-macro", "--prefix=none", "--target", target.triple)
     linked = {tuple(line.split()[:2]) for line in tree.splitlines()}
     platform = f"--filter-platform={target.triple}"
     metadata = json.loads(run("cargo", "metadata", "--locked", "--format-version=1", platform))

@@ -68,6 +68,9 @@ async fn joined_writes_conform() {
         stores: Mutex::default(),
     })))
     .await;
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let server = ZooKeeperServer::start().await;
     let hosts = server.hosts();
     run(Arc::new(JoinedFixture(ZooKeeperFixture { hosts }))).await;
@@ -75,6 +78,9 @@ async fn joined_writes_conform() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn zookeeper_conforms() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let server = ZooKeeperServer::start().await;
     let hosts = server.hosts();
     run(Arc::new(ZooKeeperFixture { hosts })).await;
@@ -83,6 +89,9 @@ async fn zookeeper_conforms() {
 /// Sessions are spread over servers that lag behind each other.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_zookeeper_of_three_servers_conforms() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let ensemble = Ensemble::start(3).await;
     let hosts = ensemble.hosts();
     run(Arc::new(ZooKeeperFixture { hosts })).await;

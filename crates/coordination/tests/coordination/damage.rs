@@ -37,14 +37,17 @@ const GARBAGE: [&[u8]; 5] = [
 /// Runs a test on an initialised store of each kind.
 async fn on_both<F: Future<Output = ()>>(test: impl Fn(SharedCoordination) -> F) {
     let directory = tempfile::tempdir().unwrap();
-    let embedded = Embedded::open(directory.path()).unwrap();
-    let server = SharedServer::join().await;
-    let zookeeper = ZooKeeper::connect(ConnectOptions::new(server.empty_tree())).await;
-    let sessions: [SharedCoordination; 2] = [embedded.session(), Arc::new(zookeeper.unwrap())];
-    for session in sessions {
-        initialise(&*session).await.unwrap();
-        test(session).await;
+    let embedded = Embedded::open(directory.path()).unwrap().session();
+    initialise(&*embedded).await.unwrap();
+    test(embedded).await;
+    if zookeeper::testing::is_missing() {
+        return;
     }
+    let server = SharedServer::join().await;
+    let options = ConnectOptions::new(server.empty_tree());
+    let zookeeper = Arc::new(ZooKeeper::connect(options).await.unwrap());
+    initialise(&*zookeeper).await.unwrap();
+    test(zookeeper).await;
 }
 
 fn table(id: u64, name: &str) -> Table {

@@ -31,6 +31,9 @@ async fn on_both<F: Future<Output = ()>>(test: impl Fn(SharedCoordination) -> F)
     let embedded = Embedded::open(directory.path()).unwrap().session();
     initialise(&*embedded).await.unwrap();
     test(embedded).await;
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let server = SharedServer::join().await;
     let options = ConnectOptions::new(server.empty_tree());
     let zookeeper = Arc::new(ZooKeeper::connect(options).await.unwrap());

@@ -62,6 +62,9 @@ async fn on_both<F: Future<Output = ()>>(test: impl Fn(Stores) -> F) {
     let directory = tempfile::tempdir().unwrap();
     let embedded = Stores::Embedded(Arc::default(), directory.path().to_owned());
     test(embedded).await;
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let server = SharedServer::join().await;
     test(Stores::ZooKeeper(server.empty_tree())).await;
 }
@@ -608,6 +611,9 @@ async fn a_controller_whose_candidate_was_deleted_by_hand_stands_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_controller_that_is_disconnected_does_not_lead_and_its_successor_does() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let server = ZooKeeperServer::start().await;
     let proxy = Proxy::to(server.port()).await;
     let mut options = ConnectOptions::new(proxy.hosts());

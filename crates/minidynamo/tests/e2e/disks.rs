@@ -20,7 +20,7 @@ async fn a_node_without_room_to_start_waits_for_it() {
     let wrapper = ["unshare", "--mount", "sh", "-c", FULL, &dir];
     let trial = [&wrapper[..], &["true"]].concat();
     if Output::of_words(&trial).await.code != 0 {
-        return crate::support::skip("it needs mount namespaces");
+        return skip::because("it needs mount namespaces");
     }
     let mut node = cluster.nodes.remove(0).under(&wrapper);
     node.spawn();
@@ -47,7 +47,7 @@ async fn the_log_for_an_absent_node_gives_way_when_another_program_fills_the_dis
         let wrapper = ["unshare", "--mount", "sh", "-c", SMALL, &dir];
         let trial = [&wrapper[..], &["true"]].concat();
         if Output::of_words(&trial).await.code != 0 {
-            return crate::support::skip("it needs mount namespaces");
+            return skip::because("it needs mount namespaces");
         }
         cluster.add_node(&[
             "--catch-up-space=1GiB",

@@ -14,7 +14,7 @@ async fn dev_and_local_suit_a_laptop_and_a_container() {
     python.arg("-B").arg(check).arg(binary());
     let output = Output::of_scenario(python).await;
     if output.code == SKIPPED {
-        return crate::support::skip(&output.stdout);
+        return skip::because(&output.stdout);
     }
     assert_eq!(output.code, 0, "{}\n{}", output.stdout, output.stderr);
 }

@@ -16,7 +16,7 @@ async fn the_pods_of_the_chart_get_new_addresses_and_lose_no_write() {
     // The program has its own time limits, at which it prints the logs.
     let output = Output::from(python.kill_on_drop(true).output().await.unwrap());
     if output.code == SKIPPED {
-        return crate::support::skip(&output.stdout);
+        return skip::because(&output.stdout);
     }
     assert_eq!(output.code, 0, "{}\n{}", output.stdout, output.stderr);
 }

@@ -53,16 +53,3 @@ pub(crate) use workload::{Expected, Workload, WorkloadOptions, WriteResult};
 pub(crate) use zookeeper::ZooKeeper;
 
 pub(crate) use ::zookeeper::testing::free_port;
-
-/// Says why the running test can't do its work here. `scripts/test` lists these lines at its end.
-pub(crate) fn skip(reason: &str) {
-    use std::io::Write as _;
-    let thread = std::thread::current();
-    let line = format!(
-        "\nSKIPPED: {}: {}\n",
-        thread.name().unwrap_or_default(),
-        reason.trim()
-    );
-    // The test runner would hide the output of `eprintln!`.
-    let _ = std::io::stderr().write_all(line.as_bytes());
-}

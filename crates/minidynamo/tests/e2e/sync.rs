@@ -17,7 +17,7 @@ async fn check(case: &str) {
     // The program has its own time limits, at which it prints the logs.
     let output = Output::from(python.kill_on_drop(true).output().await.unwrap());
     if output.code == SKIPPED {
-        return crate::support::skip(&output.stdout);
+        return skip::because(&output.stdout);
     }
     assert_eq!(output.code, 0, "{}\n{}", output.stdout, output.stderr);
 }

@@ -12,7 +12,7 @@ async fn a_terminal_finds_local_and_gets_output_that_fits_but_a_script_gets_neit
     let check = crate_folder().join("tests/e2e/terminal/check.py");
     let output = Output::of("python3", &[check.to_str().unwrap(), binary()]).await;
     if output.code == SKIPPED {
-        return crate::support::skip(&output.stdout);
+        return skip::because(&output.stdout);
     }
     assert_eq!(output.code, 0, "{}\n{}", output.stdout, output.stderr);
 }

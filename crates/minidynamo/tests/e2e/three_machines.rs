@@ -60,7 +60,7 @@ async fn run(script: &str) {
     // The program has its own time limit, at which it prints the logs.
     let output = Output::from(python.kill_on_drop(true).output().await.unwrap());
     if output.code == SKIPPED {
-        return crate::support::skip(&output.stdout);
+        return skip::because(&output.stdout);
     }
     assert_eq!(output.code, 0, "{}\n{}", output.stdout, output.stderr);
 }

@@ -41,6 +41,9 @@ fn empty() -> Machine {
 
 #[test]
 fn a_loss_of_power_during_flushes_and_merges_leaves_a_prefix() {
+    if skip::without(&["strace"]) {
+        return;
+    }
     for_each_seed(|random| {
         let run = empty().run(random, 200, None);
         assert_does_everything(&run);
@@ -63,6 +66,9 @@ fn assert_does_everything(run: &Run) {
 #[cfg(feature = "mutants")]
 #[test]
 fn a_loss_of_power_shows_each_missing_sync() {
+    if skip::without(&["strace"]) {
+        return;
+    }
     use mutants::{Mutant, assert_noticed};
     // The order of the threads decides how many moments show a mutant, so this allows many runs.
     fn search() {
@@ -84,6 +90,9 @@ fn a_loss_of_power_shows_each_missing_sync() {
 
 #[test]
 fn a_loss_of_power_during_the_creation_leaves_a_prefix() {
+    if skip::without(&["strace"]) {
+        return;
+    }
     for_each_seed(|random| {
         let run = empty().run(random, 1, None);
         run.check_every_loss(random);
@@ -109,6 +118,9 @@ fn crash_repeatedly(mut machine: Machine, random: &mut StdRng, starts: usize) {
 
 #[test]
 fn a_loss_of_power_at_each_call_of_a_short_run_and_of_a_recovery_leaves_a_prefix() {
+    if skip::without(&["strace"]) {
+        return;
+    }
     for_each_seed(|random| {
         let run = empty().run(random, 28, None);
         run.check_every_loss(random);
@@ -120,6 +132,9 @@ fn a_loss_of_power_at_each_call_of_a_short_run_and_of_a_recovery_leaves_a_prefix
 
 #[test]
 fn a_failed_call_leaves_a_prefix() {
+    if skip::without(&["strace"]) {
+        return;
+    }
     for_each_seed(|random| {
         let machine = empty().run(random, 40, None).crash(random);
         fail_calls(&machine, random, 20, 24);
@@ -148,6 +163,9 @@ fn fail_calls(machine: &Machine, random: &mut StdRng, batches: u64, count: usize
 
 #[test]
 fn what_is_persisted_after_a_failed_sync_and_a_start_survives() {
+    if skip::without(&["strace"]) {
+        return;
+    }
     for_each_seed(|random| {
         let failed = empty().run(random, 1, Some("fdatasync:error=EIO"));
         failed
@@ -161,6 +179,9 @@ fn what_is_persisted_after_a_failed_sync_and_a_start_survives() {
 #[cfg(feature = "mutants")]
 #[test]
 fn a_start_that_trusts_the_cache_is_noticed() {
+    if skip::without(&["strace"]) {
+        return;
+    }
     let test = what_is_persisted_after_a_failed_sync_and_a_start_survives;
     mutants::assert_noticed(mutants::Mutant("JournalNotCopied"), test, "no valid prefix");
 }
@@ -169,6 +190,9 @@ fn a_start_that_trusts_the_cache_is_noticed() {
 /// tables on several levels. The older one's journal begins with batches that are in them.
 #[test]
 fn the_first_start_on_a_store_of_an_earlier_release_loses_nothing() {
+    if skip::without(&["strace", "tar", "xz"]) {
+        return;
+    }
     for (release, digest) in [
         ("0331e01e", 7_503_934_022_599_437_611),
         ("3e297d6a", 14_310_159_431_746_465_502),
@@ -193,6 +217,9 @@ fn the_first_start_on_a_store_of_an_earlier_release_loses_nothing() {
 /// The node was killed. It has no tables, and a journal of 18 MB.
 #[test]
 fn the_first_start_of_a_node_of_0_2_0_loses_nothing() {
+    if skip::without(&["strace", "tar", "xz"]) {
+        return;
+    }
     let archive = "../minidynamo/tests/e2e/upgrade/dev-0331e01e.tar.xz";
     let machine = sample(archive, "data/node-1", 9_423_497_655_988_154_261);
     for_each_seed(|random| {

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::ports::free_port;
 
 /// The last three are needed for TLS. The manifest of the first one does not list them.
-const JARS: [&str; 5] = [
+pub(super) const JARS: [&str; 5] = [
     "/usr/share/java/zookeeper.jar",
     "/usr/share/java/slf4j-simple.jar",
     "/usr/share/java/netty-codec.jar",

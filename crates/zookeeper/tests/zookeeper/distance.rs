@@ -24,6 +24,9 @@ async fn is_distant(session: &ZooKeeper) -> bool {
 
 #[tokio::test]
 async fn a_session_prefers_the_near_server_and_tells_its_distance_after_a_failover() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let server = ZooKeeperServer::start().await;
     let (near, far) = tokio::join!(Proxy::to(server.port()), Proxy::to(server.port()));
     far.delay_answers(DELAY);

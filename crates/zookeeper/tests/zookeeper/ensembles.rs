@@ -46,6 +46,9 @@ async fn told(watch: &mut coordination::Watch, path: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_session_goes_on_with_another_server_when_its_own_dies_or_falls_silent() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let mut ensemble = Ensemble::start(3).await;
     let mut options = ConnectOptions::new(ensemble.hosts());
     options.session_timeout = Duration::from_secs(10);
@@ -130,6 +133,9 @@ async fn a_session_goes_on_with_another_server_when_its_own_dies_or_falls_silent
 /// moved, not only "everything" once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_watch_tells_of_each_change_after_its_session_has_moved() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let mut ensemble = Ensemble::start(3).await;
     let options = ConnectOptions::new(ensemble.hosts());
     let session = connect(&options).await;
@@ -154,6 +160,9 @@ async fn a_watch_tells_of_each_change_after_its_session_has_moved() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_session_that_the_ensemble_has_ended_is_followed_by_a_new_one_and_its_office_by_another()
 {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let server = ZooKeeperServer::start().await;
     let proxy = zookeeper::testing::Proxy::to(server.port()).await;
     let mut cut_off = ConnectOptions::new(proxy.hosts());
@@ -210,6 +219,9 @@ async fn a_session_that_the_ensemble_has_ended_is_followed_by_a_new_one_and_its_
 /// [`Traffic`](zookeeper::Traffic) counts the same as the server.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn traffic_is_counted_as_the_server_counts_it() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let server = ZooKeeperServer::start().await;
     let options = ConnectOptions::new(format!("{}/ours", server.hosts()));
     let watcher_options = ConnectOptions::new(format!("{}/ours", server.hosts()));

@@ -46,6 +46,9 @@ async fn connecting_to_nobody_ends_in_time_and_names_the_hosts() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_chroot_is_made_by_any_number_of_sessions_at_once() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let server = ZooKeeperServer::start().await;
     let chroot = format!("{}/some/deep/root", server.hosts());
     let sessions = join_all((0..8).map(|_| connect(chroot.clone()))).await;
@@ -63,6 +66,9 @@ async fn a_chroot_is_made_by_any_number_of_sessions_at_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_end_in_time_while_zookeeper_is_down_and_the_session_goes_on_when_it_is_back() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let mut server = ZooKeeperServer::start().await;
     let session = connect(server.hosts()).await;
     session.create("/a", "1".into(), PERSISTENT).await.unwrap();
@@ -109,6 +115,9 @@ async fn calls_end_in_time_while_zookeeper_is_down_and_the_session_goes_on_when_
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_paused_zookeeper_makes_a_write_in_flight_unknown() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let mut server = ZooKeeperServer::start().await;
     let session = connect(server.hosts()).await;
     session.create("/a", "1".into(), PERSISTENT).await.unwrap();
@@ -126,6 +135,9 @@ async fn a_paused_zookeeper_makes_a_write_in_flight_unknown() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_zookeeper_that_comes_back_empty_ends_the_session() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let mut server = ZooKeeperServer::start().await;
     let mut options = options(server.hosts());
     // The empty server rejects a session that has seen more than the server has. So the client must
@@ -149,6 +161,9 @@ async fn a_zookeeper_that_comes_back_empty_ends_the_session() {
 /// is there exactly once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_leader_costs_no_confirmed_write_and_no_session() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let mut ensemble = Ensemble::start(3).await;
     let session = Arc::new(connect(ensemble.hosts()).await);
     let before = *session.session().borrow();
@@ -209,6 +224,9 @@ async fn a_killed_leader_costs_no_confirmed_write_and_no_session() {
 /// little. Without the barrier this test fails within a few rounds.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_read_after_a_sync_is_not_behind_though_its_server_is() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let ensemble = Ensemble::start(3).await;
     let leader = ensemble.leader().await;
     let writer = connect(ensemble.host(leader)).await;
@@ -244,6 +262,9 @@ async fn settle(session: &ZooKeeper, version: i32) -> i32 {
 /// sessions run side by side, because each needs seconds.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_session_survives_a_silent_server() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let server = ZooKeeperServer::start().await;
     let survives = async |_| {
         let (a, b) = (

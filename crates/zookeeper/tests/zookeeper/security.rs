@@ -98,6 +98,9 @@ async fn furnish(session: SharedCoordination) -> Election {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_znode_of_a_tree_with_a_user_belongs_to_that_user_alone() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let server = ZooKeeperServer::start().await;
     let hosts = format!("{}/deep/ours", server.hosts());
     let options = with_user(&hosts, "super:test");
@@ -133,6 +136,9 @@ async fn every_znode_of_a_tree_with_a_user_belongs_to_that_user_alone() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_user_password_or_nobody_is_refused_at_once_and_changes_nothing() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let server = ZooKeeperServer::start().await;
     let hosts = format!("{}/ours", server.hosts());
     let ours = with_user(&hosts, "us:right");
@@ -169,6 +175,9 @@ async fn another_user_password_or_nobody_is_refused_at_once_and_changes_nothing(
 /// of the existing znodes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_tree_of_anyone_s_is_used_with_credentials_and_what_is_new_in_it_is_the_user_s() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let server = ZooKeeperServer::start().await;
     let hosts = format!("{}/ours", server.hosts());
     let before = connect(&ConnectOptions::new(&hosts)).await;
@@ -203,6 +212,9 @@ impl Fixture for SecureFixture {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_zookeeper_with_users_and_tls_conforms() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let authority = Authority::new();
     let server = ZooKeeperServer::start_with_tls(&authority).await;
     run(Arc::new(SecureFixture {
@@ -216,6 +228,9 @@ async fn a_zookeeper_with_users_and_tls_conforms() {
 /// processes have other certificates.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_tls_and_a_user_znodes_belong_to_the_user_and_not_to_the_certificate() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let authority = Authority::new();
     let server = ZooKeeperServer::start_with_tls(&authority).await;
     let hosts = format!("{}/ours", server.secure_hosts());
@@ -245,6 +260,9 @@ async fn with_tls_and_a_user_znodes_belong_to_the_user_and_not_to_the_certificat
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn certificates_that_do_not_fit_are_refused_and_said_to_be() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let (ours, theirs) = (Authority::new(), Authority::new());
     let server = ZooKeeperServer::start_with_tls(&ours).await;
     let good = ours.client();
@@ -298,6 +316,9 @@ async fn certificates_that_do_not_fit_are_refused_and_said_to_be() {
 
 #[tokio::test]
 async fn a_server_with_tls_that_is_not_there_is_unavailable_and_not_refused() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let authority = Authority::new();
     let mut options = with_tls("127.0.0.1:1,127.0.0.1:2", authority.client());
     options.connect_timeout = Duration::from_secs(2);
@@ -312,6 +333,9 @@ async fn a_server_with_tls_that_is_not_there_is_unavailable_and_not_refused() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_next_session_has_the_certificates_that_are_there_then() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let (ours, theirs) = (Authority::new(), Authority::new());
     let server = ZooKeeperServer::start_with_tls(&ours).await;
     let directory = tempfile::tempdir().unwrap();
@@ -337,6 +361,9 @@ async fn the_next_session_has_the_certificates_that_are_there_then() {
 
 #[tokio::test]
 async fn files_that_are_no_certificates_are_named() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let authority = Authority::new();
     let good = authority.client();
     let empty = tempfile::NamedTempFile::new().unwrap();

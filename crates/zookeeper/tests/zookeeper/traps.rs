@@ -44,6 +44,9 @@ async fn until_data(session: &SharedCoordination, path: &str, data: &'static str
 /// Problem 1: the client loses a watch at a reconnect, and with it the changes made meanwhile.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_coordination_watch_is_not_lost_in_a_short_disconnect() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let server = ZooKeeperServer::start().await;
     let proxy = Proxy::to(server.port()).await;
     let reader = connect(proxy.hosts()).await;
@@ -81,6 +84,9 @@ async fn a_coordination_watch_is_not_lost_in_a_short_disconnect() {
 /// The same for a cut that ends before any state change is visible.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_watch_is_not_lost_when_the_connection_breaks_for_a_moment() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let server = ZooKeeperServer::start().await;
     let proxy = Proxy::to(server.port()).await;
     let reader = connect(proxy.hosts()).await;
@@ -103,6 +109,9 @@ async fn a_watch_is_not_lost_when_the_connection_breaks_for_a_moment() {
 /// Problem 2: requests are delayed, so the writes time out and are applied later.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_coordination_write_that_timed_out_lands_later_and_its_version_makes_it_harmless() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let server = ZooKeeperServer::start().await;
     let proxy = Proxy::to(server.port()).await;
     let slow = connect_impatiently(proxy.hosts(), Duration::from_secs(20)).await;
@@ -142,6 +151,9 @@ async fn a_coordination_write_that_timed_out_lands_later_and_its_version_makes_i
 /// Problem 2: answers are delayed, so the write is applied but the writer can't know.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_coordination_write_whose_answer_is_lost_is_unknown_and_found_by_sync_and_read() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let server = ZooKeeperServer::start().await;
     let proxy = Proxy::to(server.port()).await;
     let session = connect_impatiently(proxy.hosts(), Duration::from_secs(20)).await;
@@ -169,6 +181,9 @@ async fn a_coordination_write_whose_answer_is_lost_is_unknown_and_found_by_sync_
 /// before the server can end the session.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnected_is_reported_before_the_server_ends_the_session() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
     let server = ZooKeeperServer::start().await;
     let proxy = Proxy::to(server.port()).await;
     let session = connect_impatiently(proxy.hosts(), Duration::from_secs(4)).await;

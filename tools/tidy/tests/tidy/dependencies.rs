@@ -101,12 +101,17 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         &["tonic", "lsm-tree", "rustls", "zookeeper-client"],
     ),
     // Its TLS library takes long to compile, so only the binary depends on this crate.
-    ("zookeeper", &["coordination"], &["tonic", "lsm-tree"]),
+    (
+        "zookeeper",
+        &["coordination", "skip"],
+        &["tonic", "lsm-tree"],
+    ),
     ("api", &["model"], &["lsm-tree", "zookeeper-client"]),
     // Generates the code of `api`, so it must work while `api` does not compile.
     ("api-codegen", &[], &["lsm-tree", "zookeeper-client"]),
     ("commit", &[], &[]),
     ("features", &[], &[]),
+    ("skip", &[], &[]),
     ("tidy", &[], &[]),
     ("locks", &[], &[]),
     ("pulse", &[], &["tokio"]),
@@ -294,11 +299,11 @@ fn crates_depend_only_downwards() {
 /// whole workspace enables it, because it contains the simulation.
 #[test]
 fn a_plain_build_has_no_mutants() {
-    let linked = |features: &[&str]| {
+    let linked = |selection: &[&str]| {
         let output = Command::new(env!("CARGO"))
-            .args(["tree", "--offline", "--package", "minidynamo"])
+            .args(["tree", "--locked"])
             .args(["--edges", "normal,build", "--prefix", "none"])
-            .args(features)
+            .args(selection)
             .current_dir(root())
             .output()
             .unwrap();
@@ -308,9 +313,12 @@ fn a_plain_build_has_no_mutants() {
         let names = stdout.lines().filter_map(|line| line.split(' ').next());
         names.map(str::to_owned).collect::<BTreeSet<_>>()
     };
-    let plain = linked(&[]);
-    assert!(plain.contains("raft") && !plain.contains("mutants"));
-    let all = linked(&["--all-features"]);
+    // Without a package, cargo takes the default members, as `cargo run` does.
+    for selection in [&["--package=minidynamo"][..], &[]] {
+        let plain = linked(selection);
+        assert!(plain.contains("raft") && !plain.contains("mutants"));
+    }
+    let all = linked(&["--package=minidynamo", "--all-features"]);
     assert!(!all.contains("mutants"), "the binary has no such feature");
     let faulty = linked(&["--package", "datanode", "--features", "datanode/mutants"]);
     assert!(faulty.contains("mutants"), "the feature does what it says");

@@ -4,7 +4,6 @@
 //! compares it with what real processes report.
 
 use std::fmt::Write as _;
-use std::io::Write as _;
 use std::process::Command;
 
 use super::{check_page, markdown, read, row};
@@ -173,11 +172,7 @@ fn every_alert_has_a_test() {
 fn promtool_accepts_the_alerts() {
     let promtool = root().join("target/programs/promtool/bin/promtool");
     if !promtool.exists() {
-        let line = "SKIPPED: promtool_accepts_the_alerts: no promtool, see scripts/prerequisites";
-        // The test runner would hide the output of `eprintln!`.
-        return std::io::stderr()
-            .write_all(format!("\n{line}\n").as_bytes())
-            .unwrap();
+        return skip::because("it needs promtool, which scripts/test installs");
     }
     for arguments in [
         ["check", "rules", "config/alerts.yml"],

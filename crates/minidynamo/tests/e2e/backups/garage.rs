@@ -25,7 +25,7 @@ impl Garage {
     pub(super) fn is_installed() -> bool {
         let exists = Path::new(&program()).exists();
         if !exists {
-            crate::support::skip("it needs garage, which scripts/test installs with micromamba");
+            skip::because("it needs garage, which scripts/test installs with micromamba");
         }
         exists
     }

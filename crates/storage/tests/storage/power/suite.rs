@@ -20,6 +20,9 @@ const RECORDING: &str = "STORAGE_TEST_POWER_RECORDING";
 
 #[test]
 fn the_conformance_suite_passes_with_losses_of_power() {
+    if skip::without(&["strace"]) {
+        return;
+    }
     let recording = tempfile::NamedTempFile::new().unwrap();
     let mut command = trace::command("power::suite::child", recording.path(), None);
     // The recording grows by many megabytes for each seed, so each has its own process.
