@@ -1,11 +1,17 @@
 """Selects test binaries, builds them and lists their tests."""
 
 import json
+import shutil
 import subprocess
 import sys
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+
+from . import shared_build
+
+# The programs that tests run lie in the checkout, where scripts find them after a run.
+PROGRAMS = Path("target/tested")
 
 
 @dataclass(frozen=True, order=True)
@@ -25,10 +31,30 @@ class Target:
         """Such as `raft/lib` or `minidynamo/e2e`."""
         return f"{self.folder.name}/{'lib' if self.kind == 'lib' else self.name}"
 
+    @property
+    def stage(self) -> str:
+        return {"tidy/tidy": "tidy", "minidynamo/e2e": "e2e", "sim/command": "simulation"}.get(str(self), "unit")
 
-def cargo(*arguments: str) -> list[Any]:
+
+@dataclass(frozen=True)
+class Build:
+    """Paths of binaries."""
+
+    # By the name of the target, such as `raft/lib`.
+    tests: dict[str, str]
+    # Those that tests run, by their names: `minidynamo` and `sim`.
+    programs: dict[str, str]
+
+    def variables(self, target: Target) -> dict[str, str]:
+        """What cargo tells a test about its checkout."""
+        programs = {f"CARGO_BIN_EXE_{name}": path for name, path in self.programs.items()}
+        return programs | {"CARGO_MANIFEST_DIR": str(target.folder)}
+
+
+def cargo(*arguments: str, folder: Path = Path(), variables: dict[str, str] | None = None) -> list[Any]:
     """Returns the lines of JSON that cargo prints. Exits if it fails."""
-    ended = subprocess.run(["cargo", *arguments, "--locked"], stdout=subprocess.PIPE, text=True)
+    command = ["cargo", *arguments, "--locked"]
+    ended = subprocess.run(command, cwd=folder, env=variables, stdout=subprocess.PIPE, text=True)
     if ended.returncode != 0:
         sys.exit(ended.returncode)
     return [json.loads(line) for line in ended.stdout.splitlines()]
@@ -40,18 +66,42 @@ def all_targets() -> list[Target]:
     return sorted(Target.of(crate["manifest_path"], it) for crate in crates for it in crate["targets"] if it["test"])
 
 
-def build(targets: list[Target]) -> dict[Target, str]:
-    """Returns the path of each one's binary."""
+def flags_for(targets: list[Target]) -> list[str]:
     flags = {f"--package={it.folder.name}" for it in targets}
     flags |= {"--lib" if it.kind == "lib" else f"--{it.kind}={it.name}" for it in targets}
+    return sorted(flags)
+
+
+def build(targets: list[Target], is_optimised: bool) -> Build:
+    shared_build.enter()
+    selections = []
+    # These need none of the product, so they don't wait for the features that it asks of their dependencies.
+    if tidy := [it for it in targets if it.stage == "tidy"]:
+        selections.append(flags_for(tidy))
     # With this crate, each selection gets the features of the whole workspace: see its manifest.
-    flags.add("--package=features")
-    built = {
-        Target.of(message["manifest_path"], message["target"]): message["executable"]
-        for message in cargo("test", "--no-run", "--message-format=json-render-diagnostics", *sorted(flags))
-        if message.get("executable") and message["profile"]["test"]
-    }
-    return {target: built[target] for target in targets}
+    if others := [it for it in targets if it.stage != "tidy"]:
+        selections.append([*flags_for(others), "--package=features"])
+
+    built = Build(tests={}, programs={})
+    variables = shared_build.variables(is_incremental=not is_optimised, is_optimised=is_optimised)
+    for flags in selections:
+        arguments = ["test", "--no-run", "--message-format=json-render-diagnostics", *flags]
+        messages = cargo(*arguments, folder=shared_build.source(), variables=variables)
+        for message in (it for it in messages if it.get("executable")):
+            target = Target.of(message["manifest_path"], message["target"])
+            if message["profile"]["test"]:
+                built.tests[str(target)] = message["executable"]
+            else:
+                built.programs[target.name] = copy_into(PROGRAMS, message["executable"])
+    return built
+
+
+def copy_into(folder: Path, binary: str) -> str:
+    """Returns the path of the copy. A process that runs an earlier copy keeps it."""
+    copy = folder.absolute() / Path(binary).name
+    folder.mkdir(parents=True, exist_ok=True)
+    Path(shutil.copy(binary, copy.with_suffix(".new"))).replace(copy)
+    return str(copy)
 
 
 def tests_of(binary: str, options: list[str]) -> list[str]:

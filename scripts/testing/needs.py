@@ -51,8 +51,20 @@ def runs_alone(test: str) -> bool:
     return re.match(ALONE, test) is not None
 
 
+def place_in_queue(test: str, known_seconds: int) -> tuple[int, int]:
+    """Unit tests that need no other program report first. Long tests start early, so that none runs on its own."""
+    if not groups_of(test) and not test.startswith("minidynamo/e2e "):
+        part = 0
+    elif runs_alone(test):
+        part = 1
+    else:
+        # Unknown tests with other programs may be long.
+        part = 2 if known_seconds or groups_of(test) else 3
+    return part, -known_seconds
+
+
 def may_skip() -> bool:
-    """.ci/run demands all tests."""
+    """.ci/run and scripts/soak demand all tests."""
     return not os.environ.get("MINIDYNAMO_NO_SKIPS")
 
 

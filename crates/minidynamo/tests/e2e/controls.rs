@@ -4,18 +4,19 @@
 
 use tokio::process::Command;
 
-use crate::support::{Output, Scale, binary, crate_folder};
+use crate::support::{Output, Scale, binary, crate_folder, root};
 
 async fn check(arguments: &[&str]) {
     let here = crate_folder();
+    let libraries = ["scripts", "target/programs/python"].map(|it| root().join(it));
     let mut pytest = Command::new("python3");
     pytest
         .args(["-B", "-m", "pytest", "-q", "--tb=short"])
-        .args(["-p", "no:cacheprovider"])
+        .args(["-p", "no:cacheprovider", "-p", "testing.no_skips"])
         .arg(format!("--binary={}", binary()))
         .args(arguments)
         .current_dir(here.join("tests/e2e/controls"))
-        .env("PYTHONPATH", here.join("../../target/programs/python"))
+        .env("PYTHONPATH", std::env::join_paths(libraries).unwrap())
         .env("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1");
     let output = Output::of_scenario(pytest).await;
     assert_eq!(output.code, 0, "{}\n{}", output.stdout, output.stderr);

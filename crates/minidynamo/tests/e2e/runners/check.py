@@ -24,7 +24,8 @@ def install(packages: Path, project: Path) -> Path:
     [binary] = packages.glob(f"minidynamo-{sys.platform}-{cpu}-*.tgz")
     (project / "package.json").write_text("{}")
     subprocess.run(["npm", "install", "--loglevel=error", "--no-audit", main, binary], cwd=project, check=True)
-    subprocess.run(["npm", "ci", "--dry-run", "--loglevel=error", "--no-audit"], cwd=project, check=True)
+    # It fails if the package lists a dependency that no registry has.
+    subprocess.run(["npm", "ci", "--loglevel=error", "--no-audit"], cwd=project, check=True)
     venv = project.parent / "venv"
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", venv], check=True)
     pip = [sys.executable, "-m", "pip", "--python", venv / "bin/python", "--quiet", "--disable-pip-version-check"]
@@ -67,14 +68,14 @@ def main() -> int:
         folder = Path(temporary).resolve()
         # Without bytecode, each run of pytest would compile its plugins again.
         unwanted = "AWS_", "MINIDYNAMO_", "PYTHONDONTWRITEBYTECODE"
-        for name in [name for name in os.environ if name.startswith(unwanted)]:
+        for name in {name for name in os.environ if name.startswith(unwanted)} - {"MINIDYNAMO_NO_SKIPS"}:
             del os.environ[name]
         os.environ.update(
             AWS_ACCESS_KEY_ID="dummy",
             AWS_SECRET_ACCESS_KEY="dummy",
             AWS_EC2_METADATA_DISABLED="true",
             NO_COLOR="1",
-            PYTHONPATH=str(libraries / "python"),
+            PYTHONPATH=f"{libraries / 'python'}{os.pathsep}{ROOT / 'scripts'}",
             TMPDIR=str(folder),
             npm_config_cache=str(folder / "npm"),
             npm_config_offline="true",
@@ -85,7 +86,8 @@ def main() -> int:
         python = install(arguments.packages.resolve(), project)
         write_examples(project)
         (folder / "node_modules").symlink_to(libraries / "node_modules")
-        return subprocess.run([python, "-m", "pytest", "-q", "--tb=short", *for_pytest], cwd=project).returncode
+        pytest = [python, "-m", "pytest", "-q", "--tb=short", "-p", "testing.no_skips"]
+        return subprocess.run([*pytest, *for_pytest], cwd=project).returncode
 
 
 if __name__ == "__main__":
