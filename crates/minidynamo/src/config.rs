@@ -53,7 +53,7 @@ file of --config (data_dir). A flag wins over the environment, which wins over t
 Only flags set --moved-data-dir, --new-chroot, --controls, --rough, --rough-effects,
 --throttle and --expiry.
 config/minidynamo.sample.toml has every setting with its default.
-MINIDYNAMO_COMPATIBLE_WITH=0.5.0 keeps the data readable for that release, so you can go back.";
+MINIDYNAMO_COMPATIBLE_WITH=0.6.0 keeps the data readable for that release, so you can go back.";
 
 /// Options of every role.
 #[derive(Debug, Clone, Default, clap::Args)]

@@ -11,10 +11,13 @@ use serde::{Deserialize, Serialize};
 /// The environment variable that names the release whose level a process announces.
 pub const COMPATIBLE_WITH: &str = "MINIDYNAMO_COMPATIBLE_WITH";
 /// The newest release to which this version can go back.
-pub const LAST_RELEASE: &str = "0.5.0";
+pub const LAST_RELEASE: &str = "0.6.0";
 /// All releases to which this version can go back, with their levels. The oldest comes first.
-pub const EARLIER_RELEASES: [(&str, Level); 2] =
-    [("0.4.0", Level::REGIONS), ("0.5.0", Level::FORMAT_5)];
+pub const EARLIER_RELEASES: [(&str, Level); 3] = [
+    ("0.4.0", Level::REGIONS),
+    ("0.5.0", Level::FORMAT_5),
+    ("0.6.0", Level::FORMAT_6),
+];
 
 /// The messages, commands and records that a process knows. A level includes all lower ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -61,10 +64,12 @@ impl Level {
     pub const BACKUP_KEYS: Self = Self::FORMAT_6;
     /// Exports can be incremental, in Ion, or encrypted by their bucket.
     pub const EXPORT_OPTIONS: Self = Self::FORMAT_6;
+    /// The process can't go back to 0.6.0.
+    pub const FORMAT_7: Self = Self(16);
     /// The level of this version.
-    pub const CURRENT: Self = Self::FORMAT_6;
+    pub const CURRENT: Self = Self::FORMAT_7;
     /// The level of [`LAST_RELEASE`].
-    pub const OF_LAST_RELEASE: Self = Self::FORMAT_5;
+    pub const OF_LAST_RELEASE: Self = Self::FORMAT_6;
     /// No process of this version announces less. It may withhold any higher level, so the cluster
     /// records such a level before it uses it.
     pub const ALWAYS_ANNOUNCED: Self = Self::REGIONS;

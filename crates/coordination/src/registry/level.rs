@@ -114,7 +114,6 @@ mod tests {
     use crate::registry::initialise;
 
     const OLD: Level = Level::REGIONS;
-    const HELD: Level = Level::FORMAT_5;
     const NEW: Level = Level::CURRENT;
 
     async fn announce(store: &dyn Coordination, process: &Node, level: Level) {
@@ -169,20 +168,26 @@ mod tests {
 
     #[tokio::test]
     async fn a_held_cluster_closes_only_the_older_way_back_even_if_its_level_is_damaged() {
-        for is_damaged in [false, true] {
+        for (older, held, release, is_damaged) in [
+            (OLD, Level::FORMAT_5, "0.5.0", false),
+            (OLD, Level::FORMAT_5, "0.5.0", true),
+            (Level::FORMAT_5, Level::FORMAT_6, "0.6.0", false),
+            (Level::FORMAT_5, Level::FORMAT_6, "0.6.0", true),
+        ] {
             let store = &*Embedded::in_memory().unwrap().session();
             let node = Node::Member(NodeId(1));
             initialise(store).await.unwrap();
-            announce(store, &node, HELD).await;
+            announce(store, &node, held).await;
             if is_damaged {
                 store.set("/level", "{".into(), ANY_VERSION).await.unwrap();
             }
-            assert_eq!(check_start_level(store, HELD).await, Ok(()));
-            let refusal = check_start_level(store, OLD).await.unwrap_err().to_string();
-            assert!(refusal.ends_with("or set it to 0.5.0"), "{refusal}");
+            assert_eq!(check_start_level(store, held).await, Ok(()));
+            let refusal = check_start_level(store, older).await.unwrap_err();
+            let advice = format!("or set it to {release}");
+            assert!(refusal.to_string().ends_with(&advice), "{refusal}");
             announce(store, &node, NEW).await;
             assert_eq!(
-                check_start_level(store, HELD).await,
+                check_start_level(store, held).await,
                 Err(Error::UpgradeFinished(NEW))
             );
         }

@@ -28,13 +28,14 @@ use super::epoch::Held;
 use crate::device::{DataDirError, Lock, Storage};
 
 /// The newest directory format.
-const FORMAT: u32 = 6;
+const FORMAT: u32 = 7;
 /// Each format says that the node may have announced a level. Leaders rely on that level from then
 /// on, so the format must never fall.
-const FORMATS: [(u32, Level); 3] = [
+const FORMATS: [(u32, Level); 4] = [
     (4, Level::REGIONS),
     (5, Level::FORMAT_5),
-    (FORMAT, Level::FORMAT_6),
+    (6, Level::FORMAT_6),
+    (FORMAT, Level::FORMAT_7),
 ];
 const FIRST_FORMAT_WITH_CHECKSUM: u32 = 4;
 /// Formats 2 and 3 lack the identity's checksum, and the store converts their list of files. In
@@ -582,6 +583,7 @@ mod tests {
     fn the_format_follows_the_level_and_never_falls() {
         let old = Level::REGIONS;
         let held = Level::FORMAT_5;
+        let last = Level::FORMAT_6;
         let new = Level::CURRENT;
         for (before, level, after) in [
             (None, old, Some(4)),
@@ -590,14 +592,22 @@ mod tests {
             (Some(4), old, Some(4)),
             (Some(5), old, None),
             (Some(6), old, None),
+            (Some(7), old, None),
             (None, held, Some(5)),
             (Some(4), held, Some(5)),
             (Some(5), held, Some(5)),
             (Some(6), held, None),
-            (None, new, Some(6)),
-            (Some(2), new, Some(6)),
-            (Some(4), new, Some(6)),
-            (Some(5), new, Some(6)),
+            (Some(7), held, None),
+            (None, last, Some(6)),
+            (Some(4), last, Some(6)),
+            (Some(5), last, Some(6)),
+            (Some(6), last, Some(6)),
+            (Some(7), last, None),
+            (None, new, Some(7)),
+            (Some(2), new, Some(7)),
+            (Some(4), new, Some(7)),
+            (Some(5), new, Some(7)),
+            (Some(6), new, Some(7)),
         ] {
             let (path, storage) = (Path::new("/node"), SimStorage(SimDisk::new()));
             let open = |level| DataDir::open(&storage, path, false, NodeId(1), level);

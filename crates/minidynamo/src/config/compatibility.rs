@@ -47,7 +47,7 @@ mod tests {
 
     #[test]
     fn each_release_keeps_its_level_and_others_are_refused() {
-        for (release, level) in [("0.4.0", 13), ("0.5.0", 14), ("0.6.0", 15)] {
+        for (release, level) in [("0.4.0", 13), ("0.5.0", 14), ("0.6.0", 15), ("0.7.0", 16)] {
             assert_eq!(level_of(release).unwrap(), Level(level));
         }
         assert_eq!(level_of(LAST_RELEASE).unwrap(), Level::OF_LAST_RELEASE);

@@ -12,7 +12,7 @@ use crate::{duration, number};
 const AFTER_HELP: &str = "\
 Flags work with one dash too, as in DynamoDB Local, and -jar needs no `local` before it.
 All keys and regions see the same tables. Resource policies are stored, but not enforced.
-MINIDYNAMO_COMPATIBLE_WITH=0.5.0 keeps the data readable for that release, so you can go back.
+MINIDYNAMO_COMPATIBLE_WITH=0.6.0 keeps the data readable for that release, so you can go back.
 
 Examples:
   minidynamo local -inMemory

@@ -27,7 +27,8 @@ pub(crate) async fn create_key(file: &str) -> String {
     output.stdout.trim().to_owned()
 }
 
-async fn until_active(cli: &Cli, key: &str) {
+/// Waits until the cluster encrypts new backups with this key.
+pub(crate) async fn until_active(cli: &Cli, key: &str) {
     let line = format!("new backups: encrypted with key {key}");
     eventually(&line, WITHIN, || async {
         let status = ok(cli, "status").await;
@@ -191,7 +192,7 @@ async fn a_key_is_rotated_without_a_restart_and_nothing_leaks_or_can_be_forged()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_that_keeps_a_way_back_refuses_keys() {
+async fn a_server_that_keeps_the_way_back_to_0_5_0_refuses_keys() {
     let directory = Directory::of_this_test();
     let keys = directory.path().join("backup.keys").display().to_string();
     create_key(&keys).await;

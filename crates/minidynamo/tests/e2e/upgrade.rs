@@ -13,10 +13,12 @@
 //! `upgrade/dev-3e297d6a.tar.xz` also has compressed files in its stores, and the folder `keys`.
 //! `upgrade/dev-a4e571df.tar.xz` has the same tables in format 4, but no keys and no `sync`.
 //! `upgrade/dev-d8cc4ec1.tar.xz` has the same in format 5.
+//! `upgrade/dev-1c76357a.tar.xz` has the same in format 6, and the backups that [`sealed`] describes.
 
 mod grown;
 mod orders;
 mod rolling;
+mod sealed;
 mod traffic;
 
 use std::path::Path;
@@ -161,8 +163,8 @@ async fn a_directory_of_0_4_0_keeps_its_format_until_the_variable_is_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_directory_of_the_last_release_keeps_its_format_until_the_variable_is_removed() {
-    Box::pin(hold_and_finish("d8cc4ec1", LAST_RELEASE, 5)).await;
+async fn a_directory_of_0_5_0_keeps_its_format_until_the_variable_is_removed() {
+    Box::pin(hold_and_finish("d8cc4ec1", "0.5.0", 5)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -195,14 +197,25 @@ async fn everything_is_restored_from_a_store_without_a_catalogue() {
 async fn hold_and_finish(commit: &str, release: &str, format: u32) {
     let directory = Directory::of_this_test();
     let sample = Sample::of(commit, &directory);
-    sample.assert_table_files();
     let grown = Grown::of(&sample).await;
-    let dev = grown
-        .dev(&directory)
-        .with_variable(COMPATIBLE_WITH, release);
-    let mut dev = open_and_write(&sample, dev).await;
+    let dev = Box::pin(hold(&sample, grown.dev(&directory), release)).await;
+    Box::pin(finish(&sample, &grown, dev, format)).await;
+}
+
+/// Opens a sample with the way back to a release, checks it, and writes to it.
+async fn hold(sample: &Sample, dev: Process, release: &str) -> Process {
+    sample.assert_table_files();
+    let dev = open_and_write(sample, dev.with_variable(COMPATIBLE_WITH, release)).await;
     assert_verified(&dev).await;
-    assert_restores(&sample, &dev).await;
+    assert_restores(sample, &dev).await;
+    dev
+}
+
+/// Checks that `dev` has kept its format and its way back. Then closes that way.
+async fn finish(sample: &Sample, grown: &Grown, mut dev: Process, format: u32) {
+    // This start fails if anything has raised the level of the cluster.
+    dev.kill();
+    dev.start().await;
     assert_state(&dev, "reversible").await;
     assert_eq!(format_in(&sample.data.join("node-1")), format);
 
@@ -213,7 +226,7 @@ async fn hold_and_finish(commit: &str, release: &str, format: u32) {
     assert_verified(&dev).await;
     assert_state(&dev, "finished").await;
     dev.kill();
-    assert_refused(&mut dev, "has format 6, so it can't go back to 0.5.0").await;
+    assert_refused(&mut dev, "has format 7, so it can't go back to 0.6.0").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -310,8 +323,10 @@ async fn assert_restores(sample: &Sample, dev: &Process) {
     let listed = cli.ok(&["backup", "list"]).await;
     assert!(!listed.to_lowercase().contains("broken"), "{listed}");
     let store = format!("file://{}/backups", sample.data.display());
-    cli.ok(&["backup", "verify", "--backup-store", &store])
-        .await;
+    let keys = sealed::key_flags(sample);
+    let mut verify = vec!["backup", "verify", "--backup-store", &store];
+    verify.extend(keys.iter().map(String::as_str));
+    cli.ok(&verify).await;
 }
 
 /// Checks a sample's data, and that its indexes, stream and expiry follow new writes.

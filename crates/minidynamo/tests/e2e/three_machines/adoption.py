@@ -47,8 +47,7 @@ def adopt(lab):
 def go_back(lab):
     [old] = OLD.glob("*.deb")
     with patch.dict(lab.variables, minidynamo_package=str(old)):
-        # The last release lacks this setting.
-        with patch.dict(lab.settings, server={"exit_when_stuck": "never"}):
+        with patch.dict(lab.settings, server={"of_a_later_release": True}):
             lab.refuses("would not start with these settings")
         play_under_load(lab, "the way back")
         check_release(lab, old)

@@ -6,6 +6,7 @@ use serde_json::json;
 use super::orders::Orders;
 use super::traffic::Traffic;
 use super::{WITHIN, assert_refused, assert_state};
+use crate::backup_keys::until_active;
 use crate::replacing::{TABLE, all_work, load};
 use crate::splits::split;
 use crate::support::{
@@ -25,6 +26,12 @@ enum Version {
     /// This version with the variable.
     Compatible,
     New,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Backups {
+    Plain,
+    Encrypted,
 }
 
 impl Version {
@@ -53,23 +60,34 @@ async fn a_cluster_is_upgraded_process_by_process_under_load() {
         (Version::Compatible, ROUTERS_FIRST),
         (Version::New, NODES_FIRST),
     ];
-    Box::pin(go_through(&up_back_and_up)).await;
+    Box::pin(go_through(&up_back_and_up, Backups::Plain)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the last release, which scripts/upgrade builds"]
+async fn a_cluster_is_upgraded_and_goes_back_with_encrypted_backups() {
+    let up_back_and_up = [
+        (Version::Compatible, ROUTERS_FIRST),
+        (Version::Old, ROUTERS_FIRST),
+        (Version::New, NODES_FIRST),
+    ];
+    Box::pin(go_through(&up_back_and_up, Backups::Encrypted)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the last release, which scripts/upgrade builds"]
 async fn a_cluster_is_upgraded_for_good_nodes_first() {
-    Box::pin(go_through(&[(Version::New, NODES_FIRST)])).await;
+    Box::pin(go_through(&[(Version::New, NODES_FIRST)], Backups::Plain)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the last release, which scripts/upgrade builds"]
 async fn a_cluster_is_upgraded_for_good_routers_first() {
-    Box::pin(go_through(&[(Version::New, ROUTERS_FIRST)])).await;
+    Box::pin(go_through(&[(Version::New, ROUTERS_FIRST)], Backups::Plain)).await;
 }
 
-async fn go_through(phases: &[(Version, [usize; 6])]) {
-    let (mut cluster, store) = old_cluster().await;
+async fn go_through(phases: &[(Version, [usize; 6])], backups: Backups) {
+    let (mut cluster, store_flags) = old_cluster(backups).await;
     let orders = Orders::at(cluster.routers[0].address());
     let mut workload = load(&cluster, 8, 200);
     let mut traffic = Traffic::new(cluster.router_addresses());
@@ -95,7 +113,8 @@ async fn go_through(phases: &[(Version, [usize; 6])]) {
             assert_eq!(orders.count(scan).await, count, "{source}");
             cli.ok(&["delete-table", "restored"]).await;
         }
-        let verify = ["backup", "verify", "--backup-store", &store];
+        let mut verify = vec!["backup", "verify"];
+        verify.extend(store_flags.iter().map(String::as_str));
         let verified = Output::of(&version.binary(), &verify).await;
         assert_eq!(verified.code, 0, "{verified:?}");
         match version {
@@ -116,11 +135,11 @@ async fn go_through(phases: &[(Version, [usize; 6])]) {
     let node = &mut cluster.nodes[0];
     node.terminate().await;
     Version::Old.install(node);
-    assert_refused(node, "has format 6").await;
+    assert_refused(node, "has format 7").await;
 }
 
-/// Also returns the URL of its backup store.
-async fn old_cluster() -> (Cluster, String) {
+/// Also returns the flags with which a command reads its backup store.
+async fn old_cluster(backups: Backups) -> (Cluster, Vec<String>) {
     let mut cluster = ClusterOptions::new(NODES, 2).prepare().await;
     let folder = cluster.data_dir(0).with_file_name("backups");
     std::fs::create_dir_all(&folder).unwrap();
@@ -131,11 +150,25 @@ async fn old_cluster() -> (Cluster, String) {
         process.set_variable("MINIDYNAMO_CACHE_MEMORY", "32MiB");
         Version::Old.install(process);
     }
-    cluster.start_all().await;
+    let mut store_flags = vec![format!("--backup-store={store}")];
+    if backups == Backups::Encrypted {
+        let file = folder.with_file_name("backup.keys").display().to_string();
+        let create = ["backup", "key", "create", &file];
+        let created = Output::of(&Version::Old.binary(), &create).await;
+        assert_eq!(created.code, 0, "{created:?}");
+        for router in &mut cluster.routers {
+            router.set_variable("MINIDYNAMO_BACKUP_KEYS", &file);
+        }
+        store_flags.push(format!("--backup-keys={file}"));
+        cluster.start_all().await;
+        until_active(&cluster.cli(), created.stdout.trim()).await;
+    } else {
+        cluster.start_all().await;
+    }
     create_until_there(&[cluster.tables(0)], TABLE, 8, WITHIN).await;
     Orders::at(cluster.routers[0].address()).create().await;
     cluster.cli().ok(&["backup", "enable", "orders"]).await;
-    (cluster, store)
+    (cluster, store_flags)
 }
 
 async fn change_all(

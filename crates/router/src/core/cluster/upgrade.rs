@@ -54,10 +54,14 @@ mod tests {
     fn the_first_process_with_the_new_level_closes_the_way_back() {
         let old = Level::REGIONS;
         let held = Level::FORMAT_5;
+        let last = Level::FORMAT_6;
         let new = Level::CURRENT;
         for (own, [a, b], state, words) in [
             (old, [old, old], "reversible", &["can go back to 0.4.0"][..]),
             (held, [held, held], "reversible", &["can go back to 0.5.0"]),
+            (last, [last, last], "reversible", &["can go back to 0.6.0"]),
+            (last, [held, last], "unfinished", &[": a.", "than 0.6.0"]),
+            (last, [last, new], "unfinished", &[": a.", "can't go back."]),
             (held, [old, held], "unfinished", &[": a.", "than 0.5.0"]),
             (old, [held, held], "unfinished", &["than 0.5.0"]),
             (held, [held, new], "unfinished", &[": a.", "can't go back."]),

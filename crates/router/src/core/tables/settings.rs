@@ -124,7 +124,12 @@ mod tests {
 
     #[tokio::test]
     async fn a_new_feature_is_refused_or_raises_the_level_of_the_cluster_first() {
-        let levels = [Level::REGIONS, Level::FORMAT_5, Level::CURRENT];
+        let levels = [
+            Level::REGIONS,
+            Level::FORMAT_5,
+            Level::FORMAT_6,
+            Level::CURRENT,
+        ];
         let pairs = levels.map(|own| levels.map(|needed| (own, needed)));
         for (own, needed) in pairs.concat() {
             let embedded = Embedded::in_memory().unwrap();
