@@ -24,8 +24,8 @@ from plugins.plugin_utils.places import Places
 
 MEMBERS = {str(number): f"10.0.0.{number}" for number in (1, 2, 3)}
 SOUND = {
-    "version": "0.6.0",
-    "identity": {"role": "server", "cluster": "a", "format": 6},
+    "version": "0.7.0",
+    "identity": {"role": "server", "cluster": "a", "format": 7},
     "data_elsewhere": "",
     "missing_mount": "",
     "server_runs": True,
@@ -44,6 +44,7 @@ EMPTY = {name: type(value)() for name, value in SOUND.items()}
 ERASED = {"zookeeper_has_data": False}
 OLD = {"identity": SOUND["identity"] | {"format": 4}}
 HELD = {"identity": SOUND["identity"] | {"format": 5}}
+LAST = {"identity": SOUND["identity"] | {"format": 6}}
 
 
 def server(number, found=(), **given):
@@ -253,9 +254,9 @@ def test_a_way_back_that_no_server_can_check_needs_a_flag():
 
 def test_only_the_operator_closes_the_way_back():
     growing = cluster(member(1, OLD), member(2, OLD), member(3, OLD), server(4, EMPTY))
-    assert len(growing.upgrade("0.6.0", finish=False)["compatible_with"]) == 4
-    assert not growing.upgrade("0.6.0", finish=True)["compatible_with"]
-    assert cluster(member(1, OLD)).upgrade("0.6.0", finish=False)["compatible_with"] == {"10.0.0.1": "0.4.0"}
+    assert len(growing.upgrade("0.7.0", finish=False)["compatible_with"]) == 4
+    assert not growing.upgrade("0.7.0", finish=True)["compatible_with"]
+    assert cluster(member(1, OLD)).upgrade("0.7.0", finish=False)["compatible_with"] == {"10.0.0.1": "0.4.0"}
     with pytest.raises(Refusal, match="is closed on 10.0.0.2, 10.0.0.3"):
         cluster(member(1, OLD)).upgrade("0.4.0", finish=False)
 
@@ -263,7 +264,7 @@ def test_only_the_operator_closes_the_way_back():
 def test_each_machine_keeps_the_way_back_that_its_format_allows() -> None:
     mixed = cluster(member(1, OLD), member(2, HELD), member(3, HELD), server(4, EMPTY))
     kept = {"10.0.0.1": "0.4.0", "10.0.0.2": "0.5.0", "10.0.0.3": "0.5.0", "10.0.0.4": "0.5.0"}
-    assert mixed.upgrade("0.6.0", finish=False) == {"compatible_with": kept, "going_back": []}
+    assert mixed.upgrade("0.7.0", finish=False) == {"compatible_with": kept, "going_back": []}
     assert mixed.upgrade("0.5.0", finish=False) == {"compatible_with": kept, "going_back": ["10.0.0.1"]}
     with pytest.raises(Refusal, match="is closed on 10.0.0.2, 10.0.0.3"):
         mixed.upgrade("0.4.0", finish=False)
@@ -271,12 +272,26 @@ def test_each_machine_keeps_the_way_back_that_its_format_allows() -> None:
         cluster(member(1, HELD)).upgrade("0.5.0", finish=False)
 
 
+def test_a_cluster_of_the_last_release_keeps_the_way_back_to_it() -> None:
+    last = cluster(member(1, LAST), member(2, LAST), member(3, LAST))
+    kept = dict.fromkeys(MEMBERS.values(), "0.6.0")
+    assert last.upgrade("0.7.0", finish=False) == {"compatible_with": kept, "going_back": []}
+    assert last.upgrade("0.6.0", finish=False) == {"compatible_with": kept, "going_back": ["10.0.0.1"]}
+    with pytest.raises(Refusal, match="is closed on 10.0.0.1, 10.0.0.2, 10.0.0.3"):
+        last.upgrade("0.5.0", finish=False)
+    with pytest.raises(Refusal, match="is closed on 10.0.0.2, 10.0.0.3"):
+        cluster(member(1, LAST)).upgrade("0.6.0", finish=False)
+
+
 @pytest.mark.parametrize(
     ("router", "state", "notice", "allowed"),
     [
-        ("0.6.0", "reversible", "The cluster can go back to 0.4.0. To finish", ["0.4.0", "0.5.0"]),
-        ("0.6.0", "reversible", "The cluster can go back to 0.5.0. To finish", ["0.5.0"]),
-        ("0.6.0", "finished", "", []),
+        ("0.7.0", "reversible", "The cluster can go back to 0.4.0. To finish", ["0.4.0", "0.5.0", "0.6.0"]),
+        ("0.7.0", "reversible", "The cluster can go back to 0.5.0. To finish", ["0.5.0", "0.6.0"]),
+        ("0.7.0", "reversible", "The cluster can go back to 0.6.0. To finish", ["0.6.0"]),
+        ("0.7.0", "finished", "", []),
+        ("0.6.0", "reversible", "The cluster can go back to 0.5.0. To finish", ["0.5.0", "0.6.0"]),
+        ("0.6.0", "finished", "", ["0.6.0"]),
         ("0.5.0", "finished", "", ["0.5.0"]),
         ("0.5.0", "unfinished", "", []),
     ],
@@ -285,7 +300,7 @@ def test_a_status_is_read_by_the_release_of_its_router(
     router: str, state: str, notice: str, allowed: list[str]
 ) -> None:
     status = {"upgrade": state, "notices": [notice]}
-    assert [it for it in ("0.4.0", "0.5.0") if can_go_back(it, status, router)] == allowed
+    assert [it for it in ("0.4.0", "0.5.0", "0.6.0") if can_go_back(it, status, router)] == allowed
 
 
 def test_the_collection_knows_this_release() -> None:
@@ -377,11 +392,13 @@ def test_a_run_waits_for_the_last_backup_key(loaded: str, encryption: dict[str, 
         backup_keys.check_active(status, ["b", "c"])
 
 
-def test_backup_keys_need_a_finished_upgrade(tmp_path: Path) -> None:
-    Folder(tmp_path).check_way_back()
+def test_backup_keys_need_releases_that_can_read_encrypted_backups(tmp_path: Path) -> None:
+    Folder(tmp_path).check_readable_by(["0.7.0", "0.5.0"])
     write(tmp_path / "cluster/backup.keys", key_file("a"))
-    with pytest.raises(Refusal, match="finish_upgrade"):
-        Folder(tmp_path).check_way_back()
+    Folder(tmp_path).check_readable_by(["0.7.0", "0.6.0"])
+    for old in ("0.4.0", "0.5.0"):
+        with pytest.raises(Refusal, match="finish_upgrade"):
+            Folder(tmp_path).check_readable_by(["0.7.0", "0.6.0", old])
 
 
 def test_settings_and_variables_keep_their_values():

@@ -14,7 +14,7 @@
 {{- if not (or .Values.backups.store .Values.backups.claim) }}
 {{- fail "backups.keysSecret needs a backup store: set backups.store or backups.claim" }}
 {{- end }}
-{{- if hasKey .Values.server.env "MINIDYNAMO_COMPATIBLE_WITH" }}
+{{- if has (get .Values.server.env "MINIDYNAMO_COMPATIBLE_WITH") (list "0.4.0" "0.5.0") }}
 {{- fail "an earlier release can't read encrypted backups: remove backups.keysSecret, or finish the upgrade by removing MINIDYNAMO_COMPATIBLE_WITH" }}
 {{- end }}
 {{- end }}

@@ -178,8 +178,14 @@ def test_a_platform_may_assign_the_user():
 
 
 def test_the_way_back_can_be_kept() -> None:
-    pod = server(render("--set=server.env.MINIDYNAMO_COMPATIBLE_WITH=0.5.0"))
-    assert {"name": "MINIDYNAMO_COMPATIBLE_WITH", "value": "0.5.0"} in pod["spec"]["containers"][0]["env"]
+    pod = server(render("--set=server.env.MINIDYNAMO_COMPATIBLE_WITH=0.6.0"))
+    assert {"name": "MINIDYNAMO_COMPATIBLE_WITH", "value": "0.6.0"} in pod["spec"]["containers"][0]["env"]
+
+
+def test_the_way_back_to_0_6_0_can_be_kept_with_backup_keys() -> None:
+    backups = {"claim": "a", "keysSecret": "keys"}
+    pod = server(render("--set=server.env.MINIDYNAMO_COMPATIBLE_WITH=0.6.0", values={"backups": backups}))
+    assert any(it.startswith("--backup-keys=") for it in pod["spec"]["containers"][0]["args"])
 
 
 def test_only_servers_get_the_backup_keys_in_a_folder_that_the_kubelet_updates() -> None:
@@ -202,7 +208,11 @@ def test_backups_need_no_keys(secret: str | None) -> None:
 
 @pytest.mark.parametrize(
     ("setting", "cause"),
-    [("backups.claim=", "needs a backup store"), ("server.env.MINIDYNAMO_COMPATIBLE_WITH=0.5.0", "finish the upgrade")],
+    [
+        ("backups.claim=", "needs a backup store"),
+        ("server.env.MINIDYNAMO_COMPATIBLE_WITH=0.4.0", "finish the upgrade"),
+        ("server.env.MINIDYNAMO_COMPATIBLE_WITH=0.5.0", "finish the upgrade"),
+    ],
 )
 def test_backup_keys_are_refused_where_no_server_would_start(setting: str, cause: str) -> None:
     with pytest.raises(Refused, match=cause):

@@ -137,8 +137,7 @@ def prepare(cluster: Cluster, places: Places, flags: dict[str, bool], check_mode
     folder = Folder(path_of("certs", str(places.default("certs"))))
     owners = Owners(folder.path, places.inventory, cluster.id)
     upgrade = cluster.upgrade(package["version"], flags["finish_upgrade"], flags["unchecked_way_back"])
-    if upgrade["compatible_with"] or not package["is_current"]:
-        folder.check_way_back()
+    folder.check_readable_by([package["version"], *upgrade["compatible_with"].values()])
     for host in cluster.answering:
         check_authority(folder, host)
         folder.check(host, flags["overwrite_keys"])

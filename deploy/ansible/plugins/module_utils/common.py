@@ -12,10 +12,12 @@ from typing import Any
 Json = dict[str, Any]
 
 # The releases that the collection installs, and the formats of their data directories. The older ones are ways back.
-FORMATS: dict[tuple[int, ...], int] = {(0, 4): 4, (0, 5): 5, (0, 6): 6}
+FORMATS: dict[tuple[int, ...], int] = {(0, 4): 4, (0, 5): 5, (0, 6): 6, (0, 7): 7}
 RELEASE = max(FORMATS)
 # From this release on, there are `ok-to-stop`, `--check-config`, `Type=notify`, revocations and checks of content.
 FIRST_WITH_CHECKS = (0, 5)
+# From this release on, backups can be encrypted.
+FIRST_WITH_BACKUP_KEYS = (0, 6)
 BACKUP_KEYS = "backup.keys"
 RECOVERY = "docs/operating/disaster-recovery.md"
 NO_MERGE = "Ansible does not merge dictionaries: that of a host or a group replaces the whole one of `all`."

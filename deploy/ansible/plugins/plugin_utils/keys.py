@@ -6,7 +6,18 @@ someone has used a newer copy of the folder. Times of files can't show that, bec
 
 from pathlib import Path
 
-from ..module_utils.common import BACKUP_KEYS, RECOVERY, Refusal, digest, files_below, key_digests, read, write
+from ..module_utils.common import (
+    BACKUP_KEYS,
+    FIRST_WITH_BACKUP_KEYS,
+    RECOVERY,
+    Refusal,
+    digest,
+    files_below,
+    key_digests,
+    read,
+    release_of,
+    write,
+)
 from .cluster import Host
 
 # The collection writes these files from the inventory.
@@ -36,8 +47,9 @@ class Folder:
     def has_backup_keys(self) -> bool:
         return (self.cluster / BACKUP_KEYS).is_file()
 
-    def check_way_back(self) -> None:
-        if self.has_backup_keys():
+    def check_readable_by(self, versions: list[str]) -> None:
+        """`versions` are those that the cluster will run, or to which it keeps a way back."""
+        if self.has_backup_keys() and any(release_of(it) < FIRST_WITH_BACKUP_KEYS for it in versions):
             raise Refusal(
                 f"an earlier release can't read encrypted backups: move {BACKUP_KEYS} out of {self.cluster} "
                 "until you have finished the upgrade with `-e finish_upgrade=true`"
