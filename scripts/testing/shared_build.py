@@ -136,7 +136,7 @@ def replace(original: Path, copy: Path) -> None:
 def set_commit(copy: Path, commit: bytes | None) -> None:
     """`minidynamo --version` asks git for the commit. So the copy gets a repository that has only that name."""
     if commit is None:
-        (copy / HEAD).unlink(missing_ok=True)
+        shutil.rmtree(copy / HEAD.parent, ignore_errors=True)
         return
     for name in "objects", "refs":
         (copy / HEAD.parent / name).mkdir(parents=True, exist_ok=True)

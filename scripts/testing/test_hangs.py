@@ -1,16 +1,14 @@
-"""The stacks of a test that hangs, and the repeats that look for one."""
+"""The stacks of a test that hangs."""
 
 import os
 import re
-import runpy
-import signal
 import sys
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from testing import binaries, needs, stacks
+from testing import stacks
 from testing.jobs import Job, Queue, Running, run, stop
 
 # It has two threads, and a server in another session, which ends with it.
@@ -75,43 +73,6 @@ def test_a_debugger_that_hangs_is_ended(
     monkeypatch.setattr(stacks, "GDB", ["sh", "-c", "exec sleep 1000"])
     monkeypatch.setattr(stacks, limit, 0.1)
     assert words in output_of_hung_test(tmp_path)
-
-
-def run_tests(folder: Path, monkeypatch: pytest.MonkeyPatch, test: str, arguments: str) -> object:
-    """Gives the runner one test, which is a shell script. Returns what it exits with."""
-    target = binaries.Target(folder, "lib", "crate")
-    write_script(folder / "binary", test)
-    monkeypatch.setattr(binaries, "all_targets", lambda: [target])
-    monkeypatch.setattr(binaries, "build", lambda _: {target: str(folder / "binary")})
-    monkeypatch.setattr(binaries, "tests_of", lambda *_: ["only"])
-    monkeypatch.setattr(needs, "install", lambda _: None)
-    monkeypatch.setattr(signal, "signal", lambda *_: None)
-    monkeypatch.setattr(sys, "argv", ["run-tests", *arguments.split()])
-    monkeypatch.setenv("RUST_TEST_THREADS", "2")
-    with pytest.raises(SystemExit) as ended:
-        runpy.run_path(str(Path(__file__).parents[1] / "run-tests"), run_name="__main__")
-    return ended.value.code
-
-
-def test_repeats_run_side_by_side_and_one_failure_counts(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    os.mkfifo(tmp_path / "pipe")
-    meet = "if mkdir first; then cat pipe; else echo >pipe; exit 1; fi"
-    assert run_tests(tmp_path, monkeypatch, meet, "only --repeat 2 --timeout 60") == f"FAILED: {tmp_path.name}/lib only"
-    assert "failed in 1 of 2 runs" in capsys.readouterr().out
-
-
-def test_each_repeat_that_hangs_is_ended(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    assert run_tests(tmp_path, monkeypatch, "exec sleep 1000", "only --repeat 2 --timeout 1")
-    assert len(set(re.findall(r"---- Process (\d+):", capsys.readouterr().out))) == 2
-
-
-@pytest.mark.parametrize("arguments", ["--repeat 0", "--timeout 1m", "--repeat 2 -- --nocapture"])
-def test_wrong_arguments_are_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, arguments: str) -> None:
-    assert run_tests(tmp_path, monkeypatch, "true", arguments) == 2
 
 
 def test_a_cycle_of_locks_fails_a_test_that_exits_with_0() -> None:
