@@ -4,7 +4,7 @@
 //! replays its log. Before a release, write the next one with
 //!
 //! ```text
-//! cargo test -p minidynamo --test e2e -- --ignored write_the_data_directory
+//! scripts/test --test e2e -- --ignored write_the_data_directory
 //! ```
 //!
 //! `upgrade/dev-263a3af.tar.xz` has three nodes, and a table with indexes, a stream and expiry.
