@@ -22,7 +22,7 @@ pub fn because(reason: &str) {
 #[must_use]
 pub fn without(programs: &[&str]) -> bool {
     let path = env::var_os("PATH").unwrap_or_default();
-    let exists = |program| env::split_paths(&path).any(|it| it.join(program).is_file());
+    let exists = |program: &str| env::split_paths(&path).any(|it| it.join(program).is_file());
     let missing = programs.iter().find(|program| !exists(program));
     if let Some(program) = missing {
         because(&format!("it needs {program}"));
