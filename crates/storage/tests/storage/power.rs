@@ -66,9 +66,6 @@ fn assert_does_everything(run: &Run) {
 #[cfg(feature = "mutants")]
 #[test]
 fn a_loss_of_power_shows_each_missing_sync() {
-    if skip::without(&["strace"]) {
-        return;
-    }
     use mutants::{Mutant, assert_noticed};
     // The order of the threads decides how many moments show a mutant, so this allows many runs.
     fn search() {
@@ -76,6 +73,9 @@ fn a_loss_of_power_shows_each_missing_sync() {
         for _ in 0..20 {
             empty().run(random, 80, None).check_losses(random, 100);
         }
+    }
+    if skip::without(&["strace"]) {
+        return;
     }
     for mutant in [
         Mutant("JournalEndsUnsynced"),
