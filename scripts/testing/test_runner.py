@@ -68,7 +68,8 @@ def test_wrong_arguments_are_refused(tmp_path: Path, monkeypatch: pytest.MonkeyP
 def test_a_failure_is_repeated_on_its_own_binaries_after_another_build(tmp_path, monkeypatch, capsys):
     assert "no run" in run_tests(tmp_path, monkeypatch, "true", "--failed")
     failure = f"FAILED: {tmp_path.name}/lib only"
-    assert run_tests(tmp_path, monkeypatch, 'echo "first $($CARGO_BIN_EXE_server)"; false', "only", "echo one") == failure
+    test = 'echo "first $($CARGO_BIN_EXE_server)"; false'
+    assert run_tests(tmp_path, monkeypatch, test, "only", "echo one") == failure
     assert "scripts/test --failed" in capsys.readouterr().out
     assert run_tests(tmp_path, monkeypatch, "true", "only", "echo two") == 0
     for arguments in "--failed", "--failed --repeat 2":
@@ -97,8 +98,8 @@ def test_a_skip_in_pytest_fails_where_all_must_run(tmp_path, no_skips, code):
     (tmp_path / "test_it.py").write_text("import pytest\ndef test_a(): pass\ndef test_b(): pytest.skip()\n")
     path = os.pathsep.join([str(SCRIPTS), str(Path(pytest.__file__).parents[1])])
     variables = os.environ | {"MINIDYNAMO_NO_SKIPS": no_skips, "PYTHONPATH": path}
-    ended = subprocess.run([sys.executable, "-B", "-m", "pytest", "-p", "testing.no_skips"], cwd=tmp_path, env=variables)
-    assert ended.returncode == code
+    command = [sys.executable, "-B", "-m", "pytest", "-p", "testing.no_skips"]
+    assert subprocess.run(command, cwd=tmp_path, env=variables).returncode == code
 
 
 def test_each_stage_has_tests_and_each_test_a_stage(monkeypatch):
