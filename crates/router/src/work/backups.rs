@@ -8,7 +8,7 @@
 //! |---|---|---|
 //! | [`on_demand`] | begins and deletes backups | the router that gets the call |
 //! | [`continuous`] | turns point-in-time restore on and off | the same |
-//! | [`catalog`], [`search`] | describe and list what the store holds | the same |
+//! | [`describe`], [`search`] | describe and list what the store holds | the same |
 //! | [`survey`] | finds what the restore of a whole cluster chooses from | the same |
 //! | [`restore`] | chooses a copy and a time, and creates the table | the same |
 //! | [`deletion`] | keeps `DeleteTable` from losing what a backup should hold | the same, then the table's router |
@@ -28,13 +28,13 @@
 
 pub(crate) mod active_key;
 pub(crate) mod archiver;
-pub(crate) mod catalog;
 pub(crate) mod cataloguer;
 pub(crate) mod clean_up;
 mod close;
 pub(crate) mod continuous;
 mod copy;
 pub(crate) mod deletion;
+pub(crate) mod describe;
 mod fork;
 pub(crate) mod key_usage;
 pub(crate) mod load;

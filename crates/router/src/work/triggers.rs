@@ -7,7 +7,7 @@
 //! | part | does |
 //! |---|---|
 //! | [`calls`] | serves Lambda's calls, and checks rights |
-//! | [`catalog`] | creates, reads, updates and deletes the [records](record) |
+//! | [`records`] | creates, reads, updates and deletes each trigger's [record] |
 //! | [`start`] | finds the first [positions] |
 //! | [`supervisor`] | follows the records, and starts a runner for each trigger of this router |
 //! | [`runner`] | holds the [claim], starts a task for each shard, and saves what they [note](run) |
@@ -17,11 +17,11 @@
 
 mod budget;
 pub(crate) mod calls;
-mod catalog;
 mod claim;
 mod positions;
 mod reader;
 mod record;
+mod records;
 mod run;
 mod runner;
 pub(crate) mod saved;
@@ -57,7 +57,7 @@ pub(crate) struct Triggers {
     known: watch::Sender<BTreeMap<String, Known>>,
     /// The permits for calls, by target.
     calls: Mutex<BTreeMap<String, Arc<Semaphore>>>,
-    /// Keeps this router's changes of the catalog from competing with each other.
+    /// Keeps this router's changes of the records from competing with each other.
     changing: tokio::sync::Mutex<()>,
     closing: CancellationToken,
     tasks: TaskTracker,
@@ -106,7 +106,7 @@ impl Triggers {
     fn calls_to(&self, function: &Function) -> Arc<Semaphore> {
         let mut all = self.calls.lock();
         // Each trigger has two targets at most, so the others are those of deleted ones.
-        if all.len() > 2 * catalog::MAX_TRIGGERS {
+        if all.len() > 2 * records::MAX_TRIGGERS {
             all.retain(|_, it| Arc::strong_count(it) > 1);
         }
         let permits = function.max_calls.clamp(1, Semaphore::MAX_PERMITS);

@@ -21,7 +21,7 @@ use super::error::Failure;
 use super::{Context, Service, job};
 use crate::core::admin::Admin;
 use crate::core::database::call::Call;
-use crate::work::backups::catalog::{self, State};
+use crate::work::backups::describe::{self, State};
 use crate::work::backups::{self, continuous, on_demand, restore, retention, search};
 
 impl Service {
@@ -264,8 +264,8 @@ impl Service {
         call: Call<'_>,
         admin: &Admin,
         arn: &BackupArn,
-    ) -> Result<catalog::Backup, Failure> {
-        let found = catalog::find(admin, arn).await?;
+    ) -> Result<describe::Backup, Failure> {
+        let found = describe::find(admin, arn).await?;
         let found = found.ok_or_else(|| arn.not_found())?;
         // A table of the same name in another cluster may belong to somebody else.
         let mut clusters = arn.cluster.into_iter().chain([found.id.cluster]);
@@ -290,11 +290,11 @@ fn recovery(recovery: Option<continuous::Recovery>) -> String {
 
 fn described(
     admin: &Admin,
-    catalog::Backup {
+    describe::Backup {
         id,
         mut info,
         state,
-    }: catalog::Backup,
+    }: describe::Backup,
 ) -> Backup {
     let mut size = (info.items, info.bytes);
     let status = match state {

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::record::{self, Kind};
-use super::{Error, catalog, cataloguer, on_demand, own_cluster, retention};
+use super::{Error, cataloguer, describe, on_demand, own_cluster, retention};
 use crate::core::admin::Admin;
 use crate::core::background::reporter::Topic;
 use crate::core::background::shards::soon;
@@ -183,7 +183,7 @@ impl Pass<'_> {
             // Meanwhile the cluster may have left this folder to a copy of itself, or raised `keep`.
             if own_cluster(admin)? == table.0
                 && share::keep_millis(admin) == Some(keep)
-                && !catalog::is_written(admin, folder.id)?
+                && !describe::is_written(admin, folder.id)?
                 && on_demand::restored_to(admin, folder.id).is_none()
             {
                 folder.withdraw().await?;

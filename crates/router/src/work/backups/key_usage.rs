@@ -9,7 +9,7 @@ use futures::future::try_join_all;
 use model::ClusterId;
 use tokio::time::Instant;
 
-use super::{Error, active_key, catalog, cataloguer, own_cluster, record, repository};
+use super::{Error, active_key, cataloguer, describe, own_cluster, record, repository};
 use crate::core::admin::Admin;
 
 /// How many archives are read at a time.
@@ -134,7 +134,7 @@ async fn of_archive(admin: &Admin, folder: Folder, after: &str) -> Result<Page, 
         plain_files: usage.plain.len(),
         plain_until_millis: plain.map(|it| it.until_millis),
         awaits_encrypted_copy: plain.is_some_and(|it| it.lacks_encrypted_copy)
-            && catalog::is_written(admin, id)?,
+            && describe::is_written(admin, id)?,
         trouble: usage.unreadable.pop(),
     });
     Ok(page)

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::warn;
 use watchdog::tasks::spawn_owned;
 
-use super::catalog::{Backup, State};
+use super::describe::{Backup, State};
 use super::record::{Kind, Named};
 use super::{
     Error, active_key, cataloguer, close, fork, own_cluster, own_folder, record, repository,

@@ -18,7 +18,7 @@ use model::{
 use tokio::time::{Instant, timeout_at};
 
 use self::authentic::authenticate;
-use super::catalog::{Backup, State};
+use super::describe::{Backup, State};
 use super::round::Writer;
 use super::{
     Error, cataloguer, continuous, fork, own_cluster, own_folder, period_millis, period_start,

@@ -18,7 +18,7 @@ use model::{ArchiveId, ClusterId, CollectTree as _, TableId, TableName, Timestam
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::catalog::{self, Backup};
+use super::describe::{self, Backup};
 use super::{Error, own_cluster, record, repository};
 use crate::core::admin::Admin;
 
@@ -226,7 +226,7 @@ impl Search<'_> {
         for found in join_all(
             folders
                 .iter()
-                .map(|it| catalog::read(self.admin, it, &is_wanted)),
+                .map(|it| describe::read(self.admin, it, &is_wanted)),
         )
         .await
         {

@@ -14,7 +14,7 @@ use futures::future::try_join_all;
 use model::{ArchiveId, ClusterId, CollectTree as _, TableId, TableState};
 use tokio::time::Instant;
 
-use super::catalog::{self, Backup, State};
+use super::describe::{self, Backup, State};
 use super::{Error, cataloguer, own_cluster, record, repository};
 use crate::core::admin::Admin;
 
@@ -259,7 +259,7 @@ impl Survey<'_> {
             let mut may_have_newer = !histories.is_empty();
             let mut found = None;
             for id in backups.into_iter().rev() {
-                match catalog::read(self.admin, &self.repository.folder(id), &|_, _| true).await? {
+                match describe::read(self.admin, &self.repository.folder(id), &|_, _| true).await? {
                     Some(it) if is_available(&it) && catalogue.has_left_behind(id, &it.info) => {
                         found = Some(it);
                         break;
@@ -354,7 +354,7 @@ impl Survey<'_> {
         let mut doubtful = None;
         for id in histories {
             let folder = self.repository.folder(id);
-            let Some(history) = catalog::read(self.admin, &folder, &|_, _| true).await? else {
+            let Some(history) = describe::read(self.admin, &folder, &|_, _| true).await? else {
                 continue;
             };
             // A catalogue knows only the histories that go on.
@@ -372,7 +372,7 @@ impl Survey<'_> {
                     && (is_newest || self.has_name(info.name.as_deref()))
             };
             let backup =
-                match catalog::read(self.admin, &self.repository.folder(id), &is_wanted).await {
+                match describe::read(self.admin, &self.repository.folder(id), &is_wanted).await {
                     Ok(Some(backup)) => backup,
                     Ok(None) => continue,
                     Err(Error::Archive(error)) if error.is_about_file() => continue,

@@ -14,7 +14,7 @@ use api::Reason;
 use serde_json::{Map, Value, json};
 use tokio::time::timeout_at;
 
-use super::catalog::Catalog;
+use super::records::Records;
 use super::{Trigger, Triggers};
 use crate::core::background::share;
 use crate::core::database::Database;
@@ -70,7 +70,7 @@ pub(crate) async fn execute(
     let admin = database.admin(call, None, least).map_err(denied)?;
     let calls = Calls {
         database,
-        catalog: Catalog { admin, shared },
+        records: Records { admin, shared },
         call,
         action,
     };
@@ -122,14 +122,14 @@ fn denied(error: api::Error) -> Error {
 /// The calls of one caller.
 struct Calls<'a> {
     database: &'a Database,
-    catalog: Catalog<'a>,
+    records: Records<'a>,
     call: Call<'a>,
     action: Action,
 }
 
 impl Calls<'_> {
     async fn mappings(&self, operation: Operation, request: &Value) -> Result<String, Error> {
-        let (catalog, scheduler) = (&self.catalog, self.database.scheduler());
+        let (records, scheduler) = (&self.records, self.database.scheduler());
         let trigger = match scheduler
             .compute(|| Request::parse(operation, request))
             .await?
@@ -148,7 +148,7 @@ impl Calls<'_> {
                 self.permit(table.as_str(), Right::Admin)?;
                 self.permit_targets(table.as_str(), &settings)?;
                 if request[OWN_URL] == true
-                    && !share::anyone_names_function(catalog.admin, &settings.function)
+                    && !share::anyone_names_function(records.admin, &settings.function)
                 {
                     return Err(Error::no_function());
                 }
@@ -157,7 +157,7 @@ impl Calls<'_> {
                 } else {
                     settings.start
                 };
-                catalog
+                records
                     .create_trigger(settings, start, judged, self.call.deadline)
                     .await?
             }
@@ -165,9 +165,9 @@ impl Calls<'_> {
                 self.judge(vec![Need::of_list_triggers()]).await?;
                 let permitted = self.database.permit(self.call, None, Right::Admin);
                 permitted.map_err(denied)?;
-                let mut all = catalog.triggers().await?;
+                let mut all = records.triggers().await?;
                 all.retain(|it| self.may_list(it));
-                let answer = || list.answer(all.iter().map(|it| catalog.mapping(it)).collect());
+                let answer = || list.answer(all.iter().map(|it| records.mapping(it)).collect());
                 return Ok(scheduler.compute(|| answer().to_string()).await);
             }
             Request::Get(uuid) => self.open(&uuid, request).await?,
@@ -192,14 +192,14 @@ impl Calls<'_> {
                     }
                     Ok(settings)
                 };
-                catalog.update_trigger(&uuid, edit).await?
+                records.update_trigger(&uuid, edit).await?
             }
             Request::Delete(uuid) => {
                 self.open(&uuid, request).await?;
-                catalog.delete_trigger(&uuid).await?
+                records.delete_trigger(&uuid).await?
             }
         };
-        let mut mapping = catalog.mapping(&trigger);
+        let mut mapping = records.mapping(&trigger);
         mapping.is_deleted = operation == Operation::Delete;
         Ok(mapping.answer().to_string())
     }
@@ -229,13 +229,13 @@ impl Calls<'_> {
             }
             Ok(settings)
         };
-        self.catalog.update_trigger(&trigger.uuid, edit).await?;
+        self.records.update_trigger(&trigger.uuid, edit).await?;
         Ok(String::new())
     }
 
     /// A trigger of a table that the caller administers. A refusal does not name the table.
     async fn open(&self, uuid: &str, request: &Value) -> Result<Trigger, Error> {
-        let trigger = self.catalog.trigger(uuid).await?;
+        let trigger = self.records.trigger(uuid).await?;
         self.judge(self.needs(&trigger, request)).await?;
         let message =
             "the access key lacks the right `admin` for this trigger's table: use another key";
@@ -307,7 +307,7 @@ impl Calls<'_> {
     /// A refusal does not show whether a function exists.
     fn permit_targets(&self, table: &str, settings: &Settings) -> Result<(), Error> {
         let lists_table = |name: &str| {
-            let function = self.catalog.admin.function(name);
+            let function = self.records.admin.function(name);
             function.is_some_and(|it| it.tables.iter().any(|pattern| matches(pattern, table)))
         };
         let unlisted = |name: &str| format!("function {name} does not list the table");

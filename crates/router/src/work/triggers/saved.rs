@@ -6,9 +6,9 @@ use coordination::{ANY_VERSION, CreateMode, MultiOp};
 use model::{CollectTree as _, Table, TableId};
 
 use super::Triggers;
-use super::catalog::Catalog;
 use super::positions::Positions;
 use super::record::{State, Trigger};
+use super::records::Records;
 use crate::core::admin::Admin;
 
 /// Each trigger, and whether its table exists. A later table with the same name does not count.
@@ -20,7 +20,7 @@ impl SavedTriggers {
         shared: &Triggers,
         tables: &[Table],
     ) -> Result<Self, String> {
-        let all = Catalog { admin, shared }.triggers().await;
+        let all = Records { admin, shared }.triggers().await;
         let all = all.map_err(|error| error.to_string())?.into_iter();
         let all = all.map(|trigger| {
             let has_table = tables.iter().any(|it| it.id == trigger.table_id);
@@ -55,8 +55,8 @@ impl SavedTriggers {
         };
         let wanted: Vec<_> = self.0.iter().map(with_table).collect();
         if let Some(&shared) = routers.first() {
-            let catalog = Catalog { admin, shared };
-            let changed = catalog.change_triggers(|all| Ok(((), replacement(all, &wanted))));
+            let records = Records { admin, shared };
+            let changed = records.change_triggers(|all| Ok(((), replacement(all, &wanted))));
             changed.await.map_err(|error| error.to_string())?;
         }
         for router in routers {

@@ -30,12 +30,12 @@ const MAX_ATTEMPTS: usize = 50;
 const EFFECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The triggers of the cluster, for a caller that has passed the gate.
-pub(super) struct Catalog<'a> {
+pub(super) struct Records<'a> {
     pub(super) admin: &'a Admin,
     pub(super) shared: &'a Triggers,
 }
 
-impl Catalog<'_> {
+impl Records<'_> {
     /// A trigger as Lambda's calls describe it.
     pub(super) fn mapping(&self, trigger: &Trigger) -> Mapping {
         let reports = self.admin.reports.triggers.lock();
