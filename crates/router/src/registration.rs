@@ -44,7 +44,7 @@ use crate::core::health;
 use crate::core::session::Session;
 use crate::core::tables::held_names;
 use crate::core::transaction::takeover;
-use crate::work::backups::{active_key, store_check};
+use crate::work::backups::{BackupAdmin, Backups, active_key, store_check};
 use crate::work::controller;
 use crate::work::duties;
 use crate::work::triggers::{Triggers, supervisor};
@@ -53,6 +53,7 @@ use crate::work::triggers::{Triggers, supervisor};
 /// start.
 pub(crate) async fn run(
     database: Arc<Database>,
+    backups: Arc<Backups>,
     triggers: Arc<Triggers>,
     mut record: RouterRecord,
     stop: CancellationToken,
@@ -70,7 +71,7 @@ pub(crate) async fn run(
         database.directory.begin_session();
         database.sessions.begin(&session);
         let end = stop
-            .run_until_cancelled(serve(&database, &triggers, &session, &record))
+            .run_until_cancelled(serve(&database, &backups, &triggers, &session, &record))
             .await;
         database.sessions.end();
         session.store.close().await;
@@ -217,6 +218,7 @@ async fn is_ours(database: &Database, store: &dyn Coordination) -> Result<bool, 
 /// Runs all tasks of a session. Returns the reason why it ended.
 async fn serve(
     database: &Arc<Database>,
+    backups: &Arc<Backups>,
     triggers: &Arc<Triggers>,
     session: &Arc<Session>,
     record: &RouterRecord,
@@ -234,7 +236,7 @@ async fn serve(
             .send_if_modified(|lost| lost.census.begin(ends));
         health::set(&database.health, true, "");
     };
-    let admin = database.own_admin();
+    let admin = &BackupAdmin::new(database.own_admin(), backups);
     let store = &*session.store;
     let _announcing = start_announcing(database, session, record);
     let following = restarting("the list of tables", || async {
@@ -247,7 +249,7 @@ async fn serve(
             "the session has expired".to_owned(),
         end = following => end.to_string(),
         never = restarting("held names", || Box::pin(held_names::run(admin, store))) => match never {},
-        () = restarting("the controller", || controller::driver::run(database, session)) =>
+        () = restarting("the controller", || controller::driver::run(database, admin, session)) =>
             "the controller has ended".to_owned(),
         () = restarting("backups, exports and imports", || duties::run(admin, triggers, session)) =>
             "the session has expired".to_owned(),
@@ -285,7 +287,7 @@ fn start_announcing(
 async fn announce(database: &Database, session: &Session, mut record: RouterRecord) -> Infallible {
     let (admin, mut is_written) = (database.own_admin(), true);
     loop {
-        let changed = admin.shared.share.abilities_changed.notified();
+        let changed = admin.share.abilities_changed.notified();
         let _ = tokio::time::timeout(database.options.timing.announce_every, changed).await;
         let next = RouterRecord {
             security: database.security(),

@@ -26,6 +26,7 @@ use crate::front::grpc::Services;
 use crate::front::grpc::in_process::InProcess;
 use crate::front::grpc::server;
 use crate::registration;
+use crate::work::backups::Backups;
 use crate::work::triggers::Triggers;
 
 /// So many free ports are tried for one that is also free on `[::1]`.
@@ -105,13 +106,21 @@ async fn listen(
         warn!("{reason}");
     }
 
+    let backups = Arc::new(Backups::new());
     let database = Arc::new(Database::new(options, no_dynamodb));
     let triggers = Arc::new(Triggers::new(database.options.request_memory));
-    let service = || dynamodb::Service::new(Arc::clone(&database), Arc::clone(&triggers));
+    let service = || {
+        dynamodb::Service::new(
+            Arc::clone(&database),
+            Arc::clone(&backups),
+            Arc::clone(&triggers),
+        )
+    };
     let [stop_server, stop_session] = [(); 2].map(|()| CancellationToken::new());
     let reporter = HealthReporter::new();
     let services = Services {
         database: Arc::clone(&database),
+        backups: Arc::clone(&backups),
         dynamodb: Arc::new(service()),
         closing: CancellationToken::new(),
     };
@@ -143,6 +152,7 @@ async fn listen(
     let record = first_record(&database.options, &advertised, dynamodb_address);
     let session = registration::run(
         Arc::clone(&database),
+        backups,
         Arc::clone(&triggers),
         record,
         stop_session.clone(),

@@ -3,14 +3,14 @@
 //! [`cluster`](crate::core::cluster) and [`backups`](crate::work::backups).
 
 pub(crate) mod shards;
-pub(crate) mod shared;
 
 use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use self::shared::Shared;
+use crate::core::background::encryption::KnownKey;
 use crate::core::background::reporter::Reports;
+use crate::core::background::share::Share;
 use crate::core::data_nodes::DataNodes;
 use crate::core::directory::Directory;
 use crate::core::functions::Function;
@@ -24,7 +24,8 @@ pub(crate) struct Admin {
     pub(crate) data_nodes: Arc<DataNodes>,
     pub(crate) sessions: Arc<Sessions>,
     pub(crate) reports: Arc<Reports>,
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) share: Arc<Share>,
+    pub(crate) backup_key: Arc<KnownKey>,
 }
 
 impl Admin {

@@ -17,19 +17,11 @@
 //! | [`protection`] | tells which tables lack the backups that all should have |
 //! | [`trigger_health`] | tells each trigger's lag and last error |
 //! | [`shards`] | sends to the present shards of a table |
-//! | [`changes`] | reads and settles their change logs |
-//! | [`reader`] | reads all items of a table |
-//! | [`cursor`] | reads them one by one, with their keys |
-//! | [`loader`] | fills a table that does not serve yet |
 
 pub(crate) mod backoff;
-pub(crate) mod changes;
-pub(crate) mod cursor;
 pub(crate) mod encryption;
 pub(crate) mod key_record;
-pub(crate) mod loader;
 pub(crate) mod protection;
-pub(crate) mod reader;
 pub(crate) mod report;
 pub(crate) mod reporter;
 pub(crate) mod roster;

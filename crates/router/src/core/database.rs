@@ -122,7 +122,8 @@ impl Database {
                 data_nodes: Arc::clone(&data_nodes),
                 sessions: Arc::clone(&sessions),
                 reports: Arc::default(),
-                shared: Arc::default(),
+                share: Arc::default(),
+                backup_key: Arc::default(),
             },
             surveys: Surveys::default(),
             activity: Activity::new(Arc::clone(&directory)),
@@ -165,7 +166,7 @@ impl Database {
         let is_ready = self.health.borrow().ready;
         Metrics {
             is_serving: is_ready && !self.is_cut_off(),
-            keys_differ: self.admin.shared.share.roster().has_different_keys(),
+            keys_differ: self.admin.share.roster().has_different_keys(),
             revoked_keys_in_file: keyring.map_or(0, |it| it.current().refused.len()),
             splitting_shards,
             oversized_shards,

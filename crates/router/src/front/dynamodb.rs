@@ -45,6 +45,7 @@ use crate::core::access::visit::{Operation, Visit};
 use crate::core::database::Database;
 use crate::core::database::call::{Call, Caller};
 use crate::core::responses::Failed;
+use crate::work::backups::Backups;
 use crate::work::triggers::Triggers;
 use controls::Controls;
 use controls::traffic::{Attempt, Ending};
@@ -54,6 +55,7 @@ use retries::Retries;
 /// See the [module](self).
 pub(crate) struct Service {
     pub(crate) database: Arc<Database>,
+    backups: Arc<Backups>,
     pub(crate) triggers: Arc<Triggers>,
     retries: Retries,
     contention: contention::Contention,
@@ -103,9 +105,14 @@ struct Exchange {
 }
 
 impl Service {
-    pub(crate) fn new(database: Arc<Database>, triggers: Arc<Triggers>) -> Self {
+    pub(crate) fn new(
+        database: Arc<Database>,
+        backups: Arc<Backups>,
+        triggers: Arc<Triggers>,
+    ) -> Self {
         Self {
             database,
+            backups,
             triggers,
             retries: Retries::default(),
             contention: contention::Contention::default(),

@@ -42,10 +42,12 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::core::database::Database;
 use crate::front::dynamodb::Service;
+use crate::work::backups::Backups;
 
 #[derive(Clone)]
 pub(crate) struct Services {
     pub(crate) database: Arc<Database>,
+    pub(crate) backups: Arc<Backups>,
     pub(crate) dynamodb: Arc<Service>,
     /// Cancelled on shutdown, after the listener has closed. Connected clients are notified and do
     /// not reconnect.
@@ -166,7 +168,10 @@ impl v1::tables_server::Tables for Services {
         request: Request<v1::DeleteTableRequest>,
     ) -> Result<Response<v1::DeleteTableResponse>, Status> {
         let (message, accepted) = self.admin(request)?;
-        accepted.respond(delete_table::delete_table(&self.database, message, accepted.call()).await)
+        accepted.respond(
+            delete_table::delete_table(&self.database, &self.backups, message, accepted.call())
+                .await,
+        )
     }
 
     async fn describe_table(
@@ -211,7 +216,9 @@ impl v1::cluster_server::Cluster for Services {
         request: Request<v1::AdoptBackupStoreRequest>,
     ) -> Result<Response<v1::AdoptBackupStoreResponse>, Status> {
         let (message, accepted) = self.admin(request)?;
-        accepted.respond(backup_store::adopt(&self.database, message, accepted.call()).await)
+        accepted.respond(
+            backup_store::adopt(&self.database, &self.backups, message, accepted.call()).await,
+        )
     }
 
     async fn advance_retention_clock(
@@ -219,7 +226,9 @@ impl v1::cluster_server::Cluster for Services {
         request: Request<v1::AdvanceRetentionClockRequest>,
     ) -> Result<Response<v1::AdvanceRetentionClockResponse>, Status> {
         let (message, accepted) = self.admin(request)?;
-        let advanced = backup_store::advance_clock(&self.database, message, accepted.call()).await;
+        let advanced =
+            backup_store::advance_clock(&self.database, &self.backups, message, accepted.call())
+                .await;
         accepted.respond(advanced)
     }
 
@@ -236,7 +245,9 @@ impl v1::cluster_server::Cluster for Services {
         request: Request<v1::ListBackupKeysRequest>,
     ) -> Result<Response<v1::ListBackupKeysResponse>, Status> {
         let (message, accepted) = self.admin(request)?;
-        accepted.respond(backup_keys::list(&self.database, message, accepted.call()).await)
+        accepted.respond(
+            backup_keys::list(&self.database, &self.backups, message, accepted.call()).await,
+        )
     }
 
     async fn free_name(
@@ -341,8 +352,10 @@ impl v1::cluster_server::Cluster for Services {
         request: Request<v1::DropQuarantinedRequest>,
     ) -> Result<Response<v1::DropQuarantinedResponse>, Status> {
         let (message, accepted) = self.admin(request)?;
-        accepted
-            .respond(quarantined::drop_quarantined(&self.database, message, accepted.call()).await)
+        accepted.respond(
+            quarantined::drop_quarantined(&self.database, &self.backups, message, accepted.call())
+                .await,
+        )
     }
 
     async fn keep_quarantined(

@@ -25,10 +25,14 @@
 //! | [`active_key`] | follows and changes the key that encrypts new files | every router |
 //! | [`key_usage`] | lists the keys that the archives need | the router that gets the call |
 //! | [`record`], [`close`] | change a table's archives, and close its shards | both |
+//! | [`changes`] | reads and settles the shards' change logs | any router |
+//! | [`reader`], [`loader`] | read all items of a table, and fill one that does not serve yet | the router of the table or the job |
+//! | [`state`] | holds the permits and caches that backups and jobs share | every router |
 
 pub(crate) mod active_key;
 pub(crate) mod archiver;
 pub(crate) mod cataloguer;
+mod changes;
 pub(crate) mod clean_up;
 mod close;
 pub(crate) mod continuous;
@@ -38,15 +42,18 @@ pub(crate) mod describe;
 mod fork;
 pub(crate) mod key_usage;
 pub(crate) mod load;
+pub(crate) mod loader;
 pub(crate) mod mark;
 mod marked_store;
 pub(crate) mod on_demand;
+pub(crate) mod reader;
 mod record;
 pub(crate) mod restore;
 pub(crate) mod retention;
 mod round;
 pub(crate) mod schedule;
 pub(crate) mod search;
+mod state;
 pub(crate) mod store_check;
 pub(crate) mod survey;
 mod write_check;
@@ -57,6 +64,7 @@ use backup::{Folder, Repository, Timeline};
 use model::{ArchiveId, ClusterId, TableId, TableName};
 
 use self::marked_store::MarkedStore;
+pub(crate) use self::state::{BackupAdmin, Backups};
 use crate::core::admin::Admin;
 use crate::core::background::{self, encryption};
 use crate::core::directory::unavailable;
@@ -102,7 +110,7 @@ impl From<background::Error> for Error {
 }
 
 /// It keeps the keys of this moment, so long work must take a new one when they change.
-pub(crate) fn repository(admin: &Admin) -> Result<Repository, Error> {
+pub(crate) fn repository(admin: &BackupAdmin) -> Result<Repository, Error> {
     let options = &admin.options;
     let store = options.backup_store.clone().ok_or(Error::NoStore)?;
     let store = Arc::new(MarkedStore::new(admin.clone(), store));
@@ -121,7 +129,7 @@ pub(crate) fn own_cluster(admin: &Admin) -> Result<ClusterId, Error> {
 }
 
 /// The folder of one of this cluster's archives.
-fn own_folder(admin: &Admin, table: TableId, number: u64) -> Result<Folder, Error> {
+fn own_folder(admin: &BackupAdmin, table: TableId, number: u64) -> Result<Folder, Error> {
     let cluster = own_cluster(admin)?;
     let id = ArchiveId {
         number,
@@ -133,12 +141,12 @@ fn own_folder(admin: &Admin, table: TableId, number: u64) -> Result<Folder, Erro
 
 /// Reads a timeline for a client's call, with the copy for a restore to `millis`.
 async fn timeline(
-    admin: &Admin,
+    admin: &BackupAdmin,
     folder: &Folder,
     millis: Option<u64>,
 ) -> Result<Timeline, backup::Error> {
     let read = Box::pin(Timeline::read_for(folder, millis));
-    admin.shared.call_lists.in_turn(read).await
+    admin.backups.call_lists.in_turn(read).await
 }
 
 /// The start of a recovery period of so many days, in milliseconds since the Unix epoch.

@@ -9,16 +9,15 @@ use model::{Table, TableId, TableName, TableState};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::core::access::clearance::Judged;
-use crate::core::admin::Admin;
 use crate::core::directory::{not_found, read, unavailable};
 use crate::core::session::Session;
 use crate::core::tables::delete::{gone, is_unused, remove};
 use crate::core::tables::{A_MOMENT, Wait, lost_settings};
-use crate::work::backups::deletion;
+use crate::work::backups::{BackupAdmin, deletion};
 
 /// Deletes a table. If the table is already being deleted, waits for that deletion.
 pub(crate) async fn delete(
-    admin: &Admin,
+    admin: &BackupAdmin,
     name: &TableName,
     wait: Wait,
     deadline: Instant,
@@ -30,7 +29,7 @@ pub(crate) async fn delete(
 /// The same for a client, whose policies may have allowed only one table of this name. The region
 /// is that of its signature.
 pub(crate) async fn delete_judged(
-    admin: &Admin,
+    admin: &BackupAdmin,
     name: &TableName,
     client: (Judged, Region<'_>),
     wait: Wait,
@@ -53,7 +52,7 @@ pub(crate) async fn delete_judged(
 
 /// Returns once the deletion is certain. The controller then removes the table.
 async fn begin(
-    admin: &Admin,
+    admin: &BackupAdmin,
     name: &TableName,
     client: (Judged, Region<'_>),
     deadline: Instant,
@@ -70,7 +69,7 @@ async fn begin(
 }
 
 async fn condemn(
-    admin: &Admin,
+    admin: &BackupAdmin,
     session: &Session,
     name: &TableName,
     (judged, region): (Judged, Region<'_>),

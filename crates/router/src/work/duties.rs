@@ -9,14 +9,13 @@ mod jobs;
 use coordination::SessionState;
 use coordination::tree::Node;
 
-use crate::core::admin::Admin;
 use crate::core::background::{report, share};
 use crate::core::session::Session;
-use crate::work::backups::{cataloguer, clean_up, retention, schedule};
+use crate::work::backups::{BackupAdmin, cataloguer, clean_up, retention, schedule};
 use crate::work::triggers::Triggers;
 
 /// Runs until the session has expired. Dropping it ends all tasks.
-pub(crate) async fn run(admin: &Admin, triggers: &Triggers, session: &Session) {
+pub(crate) async fn run(admin: &BackupAdmin, triggers: &Triggers, session: &Session) {
     let store = &*session.store;
     let mut routers = share::watch(store, &Node::Routers).await;
     let mut candidates = share::watch(store, &Node::Controller).await;

@@ -10,11 +10,13 @@
 //! | [`export`] | restores a table into a hidden one, and writes that to the bucket |
 //! | [`period`] | finds the changes for an incremental export |
 //! | [`lease`] | keeps those for a client, in place of writing them |
+//! | [`cursor`] | reads a table's items one by one, with their keys |
 //! | [`packer`] | turns items or changes into files |
 //! | [`import`] | creates a table, and loads the bucket's files into it |
 //! | [`bucket`] | repeats the requests to a bucket for a while |
 
 pub(crate) mod bucket;
+mod cursor;
 mod export;
 pub(crate) mod import;
 pub(crate) mod lease;
@@ -36,7 +38,7 @@ use crate::core::background::shards::soon;
 use crate::core::background::share::{self, Begun};
 use crate::core::directory::TableEntry;
 use crate::core::tables::create::NewTable;
-use crate::work::backups::{self, restore};
+use crate::work::backups::{self, BackupAdmin, restore};
 
 /// Why an attempt has stopped early.
 enum Stop {
@@ -75,7 +77,7 @@ impl Work<'_> {
         let reporter = reporter(admin, job);
         reporter.trouble(Some("other exports or imports come first".to_owned()));
         let permit = self.turns.acquire().await.ok();
-        (permit, admin.shared.share.begin(&share::of_job(job)))
+        (permit, admin.share.begin(&share::of_job(job)))
     }
 }
 
@@ -104,7 +106,7 @@ fn had_bucket(admin: &Admin, job: &Job) -> bool {
 }
 
 /// Works on a job until it has ended. A job needs one of the `turns` while it moves items.
-pub(crate) async fn work(admin: &Admin, id: JobId, turns: &Semaphore) {
+pub(crate) async fn work(admin: &BackupAdmin, id: JobId, turns: &Semaphore) {
     let unread = admin.reports.on(format!("Export or import {id}"));
     let Some(job) = unread.retry(|| record::find(admin, id)).await else {
         return;
@@ -119,7 +121,7 @@ pub(crate) async fn work(admin: &Admin, id: JobId, turns: &Semaphore) {
     }
     let turns = job
         .lease_millis()
-        .map_or(turns, |_| &admin.shared.leased_jobs);
+        .map_or(turns, |_| &admin.backups.leased_jobs);
     let work = Work { turns, reporter };
     let attempt = || async {
         match attempt(admin, id, &work).await {
@@ -138,7 +140,7 @@ pub(crate) async fn work(admin: &Admin, id: JobId, turns: &Semaphore) {
     info!(job = %id, outcome = ?end.outcome, "an export or an import has ended");
 }
 
-async fn attempt(admin: &Admin, id: JobId, work: &Work<'_>) -> Result<(), Stop> {
+async fn attempt(admin: &BackupAdmin, id: JobId, work: &Work<'_>) -> Result<(), Stop> {
     let job = advance(admin, id, |_| {}).await?;
     match &job.export {
         Some(export) if job.lease_millis().is_some() => {

@@ -72,7 +72,7 @@ async fn follow(admin: &Admin, keyring: &Keyring, store: &dyn Coordination) -> S
     loop {
         let stored = load(keyring, store).await?;
         // The router's record confirms them.
-        admin.shared.share.abilities_changed.notify_one();
+        admin.share.abilities_changed.notify_one();
         for lost in keyring.revoked().difference(&stored) {
             add(store, lost).await?;
         }

@@ -80,7 +80,7 @@ pub struct BackupEncryption {
 /// The keys and rules for this router's next work. `cluster` is its id in the backup store.
 pub(crate) fn current(admin: &Admin, cluster: Option<ClusterId>) -> Encryption {
     let keys = admin.options.backup_keys.get();
-    let known = admin.shared.key.get();
+    let known = admin.backup_key.get();
     let limited = |except| PlainFiles::Limited {
         until_millis: admin.options.accept_plain_until,
         except,
@@ -116,7 +116,7 @@ fn writing(known: &Knowledge, keys: &KeyFile) -> Writing {
 /// The active key, if this router needs it and does not have it.
 pub(crate) fn missing_key(admin: &Admin) -> Option<KeyId> {
     admin.options.backup_store.as_ref()?;
-    let active = admin.shared.key.record()?.active();
+    let active = admin.backup_key.record()?.active();
     active.filter(|it| admin.options.backup_keys.get().get(*it).is_none())
 }
 
@@ -129,7 +129,7 @@ pub(crate) fn lacks(key: KeyId) -> String {
 }
 
 pub(crate) fn describe(admin: &Admin) -> BackupEncryption {
-    let record = match admin.shared.key.get() {
+    let record = match admin.backup_key.get() {
         Ok(record) => record,
         Err(why) => {
             return BackupEncryption {
@@ -139,7 +139,7 @@ pub(crate) fn describe(admin: &Admin) -> BackupEncryption {
             };
         }
     };
-    let holders = share::key_holders(&admin.shared.share.roster());
+    let holders = share::key_holders(&admin.share.roster());
     let trouble = match KeyRecord::next(record.as_ref(), &holders, Cause::Files, 0) {
         Ok(None) => None,
         Ok(Some(_)) => Some(
@@ -164,7 +164,7 @@ pub(crate) fn describe(admin: &Admin) -> BackupEncryption {
 
 /// A notice if restores to the present time take plain files, although a key is active.
 pub(crate) fn accepts_forgeries(admin: &Admin) -> Option<String> {
-    admin.shared.key.record()?.active()?;
+    admin.backup_key.record()?.active()?;
     let until = admin.options.accept_plain_until?;
     (until > admin.now_millis()).then(|| {
         "--backup-accept-plain-until is in the future, so new backups can be forged: take the time from `minidynamo backup key list`.".to_owned()

@@ -53,7 +53,7 @@ pub struct TableBackups {
 
 /// Says where work other than backups runs, and why it waits.
 pub(crate) fn notices(admin: &Admin) -> Vec<String> {
-    let mut notices = admin.shared.share.notices();
+    let mut notices = admin.share.notices();
     let record = admin.reports.published.lock();
     let notice = |(work, reason)| format!("{work} waits: {reason}.");
     notices.extend(record.waits.iter().map(notice));
@@ -90,7 +90,7 @@ pub(crate) fn tables(admin: &Admin) -> Vec<TableBackups> {
                 .map(|it| now_millis.saturating_sub(restorable_millis.unwrap_or(it.id))),
             running: backups.on_demand().count(),
             is_loading: backups.loading.is_some(),
-            router: admin.shared.share.router_of(table).unwrap_or_default(),
+            router: admin.share.router_of(table).unwrap_or_default(),
             is_unprotected: lack.is_some(),
             trouble: lack
                 .into_iter()
@@ -221,7 +221,7 @@ pub(crate) async fn publish(admin: &Admin, store: &dyn Coordination) {
 /// It leaves out the tables that have moved to other routers.
 fn own_report(admin: &Admin) -> BackupsRecord {
     let name = admin.sessions.router().and_then(|id| {
-        let roster = admin.shared.share.roster();
+        let roster = admin.share.roster();
         roster.address(id).map(|it| format!("router {it}"))
     });
     let mut report = admin.reports.lasting(name.as_deref().unwrap_or("a router"));

@@ -54,6 +54,10 @@ pub(crate) struct Reports {
     pub(super) restorable: Mutex<BTreeMap<TableId, u64>>,
     /// See [`BackupsRecord::backed_up`]. Only the router of the schedule has these.
     pub(crate) backed_up: Mutex<BTreeMap<TableId, u64>>,
+    /// Whether this router has read the mark of the cluster's backup store.
+    pub(crate) has_store_mark: AtomicBool,
+    /// Why this router can't use the backup store.
+    pub(crate) store_trouble: Mutex<Option<String>>,
     troubles: Mutex<BTreeMap<Key, (Instant, String)>>,
     pub(crate) splits: Mutex<Splits>,
     /// All triggers of the cluster, by their UUIDs.

@@ -177,7 +177,7 @@ pub(crate) fn of_catalogue() -> Demand {
 
 /// The policy that most of the routers with one have.
 pub(crate) fn policy(admin: &Admin) -> BackupPolicy {
-    let roster = admin.shared.share.roster();
+    let roster = admin.share.roster();
     let agreed = roster
         .agreed
         .get(POLICY)
@@ -189,7 +189,7 @@ pub(crate) fn policy(admin: &Admin) -> BackupPolicy {
 ///
 /// The longest wish of any router counts, so the first restart with a raised `keep` saves the backups.
 pub(crate) fn keep_millis(admin: &Admin) -> Option<u64> {
-    let roster = admin.shared.share.roster();
+    let roster = admin.share.roster();
     let routers = roster.routers.values();
     let announced = routers.filter_map(|it| it.offer.abilities.get(POLICY));
     let announced = announced.map(|it| serde_json::from_str(it).unwrap_or_default());
@@ -219,7 +219,7 @@ fn bucket(name: &str) -> String {
 
 pub(crate) fn anyone_has_bucket(admin: &Admin, name: &str) -> bool {
     admin.options.export_buckets.contains_key(name)
-        || admin.shared.share.roster().anyone_has(&bucket(name))
+        || admin.share.roster().anyone_has(&bucket(name))
 }
 
 fn function(name: &str) -> String {
@@ -227,7 +227,7 @@ fn function(name: &str) -> String {
 }
 
 pub(crate) fn anyone_has_function(admin: &Admin, name: &str) -> bool {
-    let roster = admin.shared.share.roster();
+    let roster = admin.share.roster();
     admin.function(name).is_some()
         || roster.anyone_has(&function(name))
         || roster.anyone_has(ALL_FUNCTIONS)
@@ -235,7 +235,7 @@ pub(crate) fn anyone_has_function(admin: &Admin, name: &str) -> bool {
 
 /// Whether a router has an address for this very name, not only an endpoint for all names.
 pub(crate) fn anyone_names_function(admin: &Admin, name: &str) -> bool {
-    let (own, roster) = (&admin.options.functions, admin.shared.share.roster());
+    let (own, roster) = (&admin.options.functions, admin.share.roster());
     own.iter().flat_map(|it| it.names()).any(|it| it == name) || roster.anyone_has(&function(name))
 }
 
@@ -246,7 +246,7 @@ pub(crate) fn router_of_trigger(
     settings: &Settings,
 ) -> Option<RouterId> {
     let (own, destination) = (function(&settings.function), settings.destination());
-    admin.shared.share.roster().owner_of_trigger(uuid, |has| {
+    admin.share.roster().owner_of_trigger(uuid, |has| {
         let has_destination = match &destination {
             Some(Destination::Bucket(name)) => has(&bucket(name)),
             Some(Destination::Function(name)) => has(&function(name)) || has(ALL_FUNCTIONS),
@@ -258,7 +258,7 @@ pub(crate) fn router_of_trigger(
 
 /// What this router announces.
 pub(crate) fn offer(admin: &Admin) -> RouterOffer {
-    let (options, share) = (&admin.options, &admin.shared.share);
+    let (options, share) = (&admin.options, &admin.share);
     let mut abilities = BTreeMap::new();
     for name in options.export_buckets.keys() {
         let url = options.export_bucket_urls.get(name);
@@ -322,25 +322,25 @@ pub(crate) fn key_holders(roster: &Roster) -> Vec<Holder> {
 
 /// Why this router can't use the cluster's backup store.
 pub(crate) fn store_trouble(admin: &Admin) -> Option<String> {
-    let of_store = admin.shared.store_trouble.lock().clone();
+    let of_store = admin.reports.store_trouble.lock().clone();
     let of_key = encryption::missing_key(admin).map(|it| format!("it {}", encryption::lacks(it)));
     of_store.or(of_key)
 }
 
 /// Whether this router owns the work.
 pub(crate) fn owns(admin: &Admin, demand: &Demand) -> bool {
-    let owner = admin.shared.share.roster().owner(demand);
+    let owner = admin.share.roster().owner(demand);
     owner.is_some() && owner == admin.sessions.router()
 }
 
 pub(crate) fn is_controller(admin: &Admin) -> bool {
-    let controller = admin.shared.share.roster().controller;
+    let controller = admin.share.roster().controller;
     controller.is_some() && controller == admin.sessions.router()
 }
 
 /// Reads the roster, until that succeeds.
 pub(crate) async fn refresh(admin: &Admin, store: &dyn Coordination) {
-    let share = &admin.shared.share;
+    let share = &admin.share;
     let mut backoff = DEFAULT_BACKOFF;
     let mut roster = loop {
         match read(store).await {

@@ -68,7 +68,7 @@ impl TriggerReport {
 
 /// Notes which triggers no router runs.
 pub(crate) fn note_unowned(admin: &Admin) {
-    let roster = admin.shared.share.roster();
+    let roster = admin.share.roster();
     for report in admin.reports.triggers.lock().values_mut() {
         let is_unowned = report.health.enabled && report.router(&roster).is_none();
         let since = || report.unowned_millis.unwrap_or_else(|| admin.now_millis());
@@ -116,7 +116,7 @@ fn own_lag(gauges: &Gauges, uuid: &str) -> Option<Duration> {
 }
 
 pub(crate) fn all(admin: &Admin) -> Vec<TriggerHealth> {
-    let (roster, now_millis) = (admin.shared.share.roster(), admin.now_millis());
+    let (roster, now_millis) = (admin.share.roster(), admin.now_millis());
     let health = |report: &TriggerReport| TriggerHealth {
         router: report.router(&roster).map(str::to_owned),
         lag: report.lag(now_millis),

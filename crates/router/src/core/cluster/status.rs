@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use api::Error;
@@ -196,7 +197,7 @@ fn refresh_own_record(admin: &Admin, cluster: &mut Processes, security: RouterSe
 }
 
 fn backup_encryption(admin: &Admin) -> Option<BackupEncryption> {
-    let has_backups = admin.shared.mark.path.lock().is_some();
+    let has_backups = admin.reports.has_store_mark.load(Ordering::Relaxed);
     Some(encryption::describe(admin)).filter(|it| has_backups || it.state != "none")
 }
 

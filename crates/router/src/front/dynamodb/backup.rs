@@ -22,7 +22,7 @@ use super::{Context, Service, job};
 use crate::core::admin::Admin;
 use crate::core::database::call::Call;
 use crate::work::backups::describe::{self, State};
-use crate::work::backups::{self, continuous, on_demand, restore, retention, search};
+use crate::work::backups::{self, BackupAdmin, continuous, on_demand, restore, retention, search};
 
 impl Service {
     /// The response, or an error at the deadline. `sources` are the needs that the archive must meet
@@ -39,7 +39,7 @@ impl Service {
                 OnBackups::Create(new) => self.create_backup(new, region, call).await,
                 OnBackups::Delete(arn) => self.delete_backup(arn, region, call).await,
                 OnBackups::Describe(arn) => {
-                    let admin = self.database.admin(call, Some(&arn.table), Right::Read)?;
+                    let admin = &self.backup_admin(call, Some(&arn.table), Right::Read)?;
                     let found = self.find_backup(call, admin, &arn).await?;
                     Ok(described(admin, found).describe(region))
                 }
@@ -70,19 +70,30 @@ impl Service {
         response.map_err(|_| backups::Error::Delayed(late.to_owned()))?
     }
 
+    /// Asks the gate for an operation that needs the backup store.
+    pub(super) fn backup_admin(
+        &self,
+        call: Call<'_>,
+        table: Option<&TableName>,
+        right: Right,
+    ) -> Result<BackupAdmin, api::Error> {
+        let admin = self.database.admin(call, table, right)?;
+        Ok(BackupAdmin::new(admin, &self.backups))
+    }
+
     /// The right to administer all these tables.
     fn admin_of<'a>(
         &self,
         call: Call<'_>,
         tables: impl IntoIterator<Item = &'a TableName>,
-    ) -> Result<&Admin, Failure> {
+    ) -> Result<BackupAdmin, Failure> {
         for table in tables
             .into_iter()
             .collect_tree::<std::collections::BTreeSet<_>>()
         {
             self.database.admin(call, Some(table), Right::Admin)?;
         }
-        Ok(self.database.admin(call, None, Right::Admin)?)
+        Ok(self.backup_admin(call, None, Right::Admin)?)
     }
 
     async fn create_backup(
@@ -91,7 +102,7 @@ impl Service {
         region: Region<'_>,
         call: Call<'_>,
     ) -> Result<String, Failure> {
-        let admin = self.admin_of(call, &tables)?;
+        let admin = &self.admin_of(call, &tables)?;
         let tables = tables
             .iter()
             .map(|it| (it, call.caller.judged(it.as_str())));
@@ -107,7 +118,7 @@ impl Service {
         region: Region<'_>,
         call: Call<'_>,
     ) -> Result<String, Failure> {
-        let admin = self.database.admin(call, Some(&arn.table), Right::Admin)?;
+        let admin = &self.backup_admin(call, Some(&arn.table), Right::Admin)?;
         if let Some(key) = arn
             .key
             .filter(|_| arn.cluster.is_none_or(|it| is_own(admin, it)))
@@ -129,9 +140,7 @@ impl Service {
         region: Region<'_>,
         call: Call<'_>,
     ) -> Result<String, Failure> {
-        let admin = self
-            .database
-            .admin(call, list.table.as_ref(), Right::Read)?;
+        let admin = &self.backup_admin(call, list.table.as_ref(), Right::Read)?;
         let is_visible = |cluster, table: &TableName| {
             let right = if is_own(admin, cluster) {
                 Right::Read
@@ -161,7 +170,7 @@ impl Service {
     ) -> Result<String, Failure> {
         let table = self.find(call, &name, Right::Read).await?;
         let table = table.ok_or_else(|| table::not_found_for_backups(&name))?;
-        let admin = self.database.admin(call, Some(&name), Right::Read)?;
+        let admin = &self.backup_admin(call, Some(&name), Right::Read)?;
         Ok(recovery(
             continuous::describe(admin, &table.value, region, call.deadline).await,
         ))
@@ -173,7 +182,7 @@ impl Service {
         region: Region<'_>,
         call: Call<'_>,
     ) -> Result<String, Failure> {
-        let admin = self.admin_of(call, [&table])?;
+        let admin = &self.admin_of(call, [&table])?;
         let table = (&table, call.caller.judged(table.as_str()));
         Ok(recovery(match days {
             Some(days) => {
@@ -194,7 +203,7 @@ impl Service {
     ) -> Result<String, Failure> {
         let target = &restore.target;
         let source = Some(restore.source_table()).filter(|_| !mutant!(RestoreSourceUnchecked));
-        let admin = self.admin_of(call, source.into_iter().chain([target]))?;
+        let admin = &self.admin_of(call, source.into_iter().chain([target]))?;
         let mut point = match &restore.source {
             RestoreSource::Backup(arn) => {
                 restore::of_backup(
@@ -262,7 +271,7 @@ impl Service {
     async fn find_backup(
         &self,
         call: Call<'_>,
-        admin: &Admin,
+        admin: &BackupAdmin,
         arn: &BackupArn,
     ) -> Result<describe::Backup, Failure> {
         let found = describe::find(admin, arn).await?;

@@ -36,9 +36,7 @@ impl Service {
         sources: &[Need],
         call: Call<'_>,
     ) -> Result<Job, Failure> {
-        let admin = self
-            .database
-            .admin(call, Some(&new.table), Right::Operator)?;
+        let admin = &self.backup_admin(call, Some(&new.table), Right::Operator)?;
         check_encryption(admin, &mut new);
         if let Some(unsupported) = new.unsupported.take() {
             // No job has such parameters, so a known token was used with others.

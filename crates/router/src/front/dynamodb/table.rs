@@ -297,7 +297,7 @@ impl Service {
         let description = self
             .describe(&entry, &entry.value.features, context)
             .await?;
-        let admin = self.database.admin(call, Some(&name), Right::Admin)?;
+        let admin = &self.backup_admin(call, Some(&name), Right::Admin)?;
         let client = (call.caller.judged(name.as_str()), context.region);
         let deleted =
             delete_table::delete_judged(admin, &name, client, Wait::AMoment, call.deadline);

@@ -1,5 +1,7 @@
 //! `Cluster.SetBackupEncryption` and `Cluster.ListBackupKeys`.
 
+use std::sync::Arc;
+
 use ::dynamodb::access::Right;
 use api::{Error, v1};
 use tokio::time::Instant;
@@ -8,8 +10,8 @@ use super::backup_store::in_time;
 use crate::core::background::encryption::{BackupEncryption, describe};
 use crate::core::database::Database;
 use crate::core::database::call::Call;
-use crate::work::backups::active_key;
 use crate::work::backups::key_usage::{self, Needs};
+use crate::work::backups::{BackupAdmin, Backups, active_key};
 
 pub(crate) async fn set(
     database: &Database,
@@ -29,10 +31,12 @@ pub(crate) async fn set(
 
 pub(crate) async fn list(
     database: &Database,
+    backups: &Arc<Backups>,
     request: v1::ListBackupKeysRequest,
     call: Call<'_>,
 ) -> Result<v1::ListBackupKeysResponse, Error> {
     let admin = database.admin(call, None, Right::Operator)?;
+    let admin = &BackupAdmin::new(admin, backups);
     let until = call.deadline - call.deadline.saturating_duration_since(Instant::now()) / 2;
     let page = in_time(call, key_usage::page(admin, &request.after, until)).await?;
     let keys = admin.options.backup_keys.get().ids();

@@ -1,5 +1,7 @@
 //! `Cluster.AdoptBackupStore` and `Cluster.AdvanceRetentionClock`.
 
+use std::sync::Arc;
+
 use ::dynamodb::access::Right;
 use api::v1::{
     AdoptBackupStoreRequest, AdoptBackupStoreResponse, AdvanceRetentionClockRequest,
@@ -10,24 +12,28 @@ use tokio::time::timeout_at;
 
 use crate::core::database::Database;
 use crate::core::database::call::Call;
-use crate::work::backups::{self, mark, retention};
+use crate::work::backups::{self, BackupAdmin, Backups, mark, retention};
 
 pub(crate) async fn adopt(
     database: &Database,
+    backups: &Arc<Backups>,
     _request: AdoptBackupStoreRequest,
     call: Call<'_>,
 ) -> Result<AdoptBackupStoreResponse, Error> {
     let admin = database.admin(call, None, Right::Operator)?;
+    let admin = &BackupAdmin::new(admin, backups);
     in_time(call, mark::adopt(admin)).await?;
     Ok(AdoptBackupStoreResponse {})
 }
 
 pub(crate) async fn advance_clock(
     database: &Database,
+    backups: &Arc<Backups>,
     request: AdvanceRetentionClockRequest,
     call: Call<'_>,
 ) -> Result<AdvanceRetentionClockResponse, Error> {
     let admin = database.admin(call, None, Right::Operator)?;
+    let admin = &BackupAdmin::new(admin, backups);
     let reading = in_time(call, retention::advance(admin, request.to_millis)).await?;
     Ok(AdvanceRetentionClockResponse {
         clock_millis: reading.millis,

@@ -25,6 +25,7 @@ use crate::core::database::call::Call;
 use crate::core::directory::unavailable;
 use crate::core::tables::Wait;
 use crate::core::tables::quarantined::{Replicas, by_table, table_of};
+use crate::work::backups::{BackupAdmin, Backups};
 use crate::work::delete_table;
 
 /// The pause between two checks whether a table is listed.
@@ -62,6 +63,7 @@ pub(crate) async fn keep_quarantined(
 
 pub(crate) async fn drop_quarantined(
     database: &Database,
+    backups: &Arc<Backups>,
     request: DropQuarantinedRequest,
     call: Call<'_>,
 ) -> Result<DropQuarantinedResponse, Error> {
@@ -72,6 +74,7 @@ pub(crate) async fn drop_quarantined(
         return Err(Error::invalid("node", message));
     }
     let admin = database.admin(call, None, Right::Operator)?;
+    let admin = &BackupAdmin::new(admin, backups);
     let found = survey(admin, Purpose::Decision).await?;
     let table = await_listed(admin, id, &found, call.deadline).await?;
     let Some(quarantined) = found

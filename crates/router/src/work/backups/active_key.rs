@@ -13,7 +13,7 @@ use model::Level;
 use tokio::time::sleep;
 use tracing::{debug, info};
 
-use super::{Error, own_cluster, repository};
+use super::{BackupAdmin, Error, own_cluster, repository};
 use crate::core::admin::Admin;
 use crate::core::background::backoff::DEFAULT_BACKOFF;
 use crate::core::background::encryption::{self, Knowledge};
@@ -48,7 +48,7 @@ pub(crate) async fn run(admin: &Admin, zookeeper: &dyn Coordination) -> Infallib
 }
 
 async fn follow(admin: &Admin, zookeeper: &dyn Coordination) -> Result<Infallible, Error> {
-    let share = &admin.shared.share;
+    let share = &admin.share;
     let mut znode = share::watch(zookeeper, &Node::BackupKey).await;
     let mut roster = share.roster_changes();
     let mut keys = admin.options.backup_keys.changes();
@@ -56,7 +56,7 @@ async fn follow(admin: &Admin, zookeeper: &dyn Coordination) -> Result<Infallibl
     loop {
         share.abilities_changed.notify_one();
         let holders = share::key_holders(&share.roster());
-        if let Ok(known) = admin.shared.key.get()
+        if let Ok(known) = admin.backup_key.get()
             && let Ok(Some(_)) = KeyRecord::next(known.as_ref(), &holders, Cause::Files, 0)
         {
             activate(admin, Cause::Files).await?;
@@ -88,7 +88,7 @@ pub(super) async fn confirm(admin: &Admin, used: &Encryption) -> Result<(), Erro
     if encryption::describe(admin).state != "none" {
         refresh(admin).await?;
     }
-    if admin.shared.key.record().map(|it| it.generation) != used.generation {
+    if admin.backup_key.record().map(|it| it.generation) != used.generation {
         return Err(Error::Delayed("the backup key has just changed".to_owned()));
     }
     Ok(())
@@ -96,7 +96,7 @@ pub(super) async fn confirm(admin: &Admin, used: &Encryption) -> Result<(), Erro
 
 /// Call it before a new archive begins. The first one waits for its key, so that a new cluster has
 /// no plain files at all.
-pub(super) async fn prepare_archive(admin: &Admin) -> Result<(), Error> {
+pub(super) async fn prepare_archive(admin: &BackupAdmin) -> Result<(), Error> {
     refresh(admin).await?;
     if encryption::describe(admin).state == "waiting"
         && let Err(why) = activate(admin, Cause::Files).await
@@ -173,7 +173,7 @@ async fn change(
                 .active()
                 .map_or_else(|| "none".to_owned(), String::from);
             info!(key, "the active backup key has changed");
-            admin.shared.key.learn(Ok(Some(next)));
+            admin.backup_key.learn(Ok(Some(next)));
             return Ok(());
         }
     }
@@ -182,7 +182,7 @@ async fn change(
 /// Reads the record. If ZooKeeper has lost it, writes it again.
 async fn load(admin: &Admin, zookeeper: &dyn Coordination) -> Result<Stored, Error> {
     loop {
-        let known = admin.shared.key.record();
+        let known = admin.backup_key.record();
         read::sync(zookeeper).await.map_err(unavailable)?;
         let znode = zookeeper
             .get(&Node::BackupKey.path())
@@ -196,7 +196,7 @@ async fn load(admin: &Admin, zookeeper: &dyn Coordination) -> Result<Stored, Err
             record.map_err(|error| format!("{error}: run `minidynamo backup key on`, or `off`"));
         let readable = record.as_ref().ok().and_then(Option::as_ref);
         let Some(restored) = known.and_then(|it| it.restored_over(readable)) else {
-            admin.shared.key.learn(record.clone());
+            admin.backup_key.learn(record.clone());
             return Ok(Stored { record, version });
         };
         write(zookeeper, &restored, version).await?;

@@ -14,8 +14,7 @@ use tracing::{info, warn};
 
 use super::copy::{Copied, copy};
 use super::round::{Complete, Writer};
-use super::{Error, continuous, fork, own_folder, record};
-use crate::core::admin::Admin;
+use super::{BackupAdmin, Error, continuous, fork, own_folder, record};
 use crate::core::background::backoff::DEFAULT_BACKOFF;
 use crate::core::background::reporter::{Reporter, Topic};
 use crate::core::background::shards::{self, soon};
@@ -31,7 +30,7 @@ const COUNTED_AT_ONCE: usize = 50_000;
 const IDLE_ROUNDS: u32 = 2;
 
 struct Archiver<'a> {
-    admin: &'a Admin,
+    admin: &'a BackupAdmin,
     folder: Folder,
     writer: Writer<'a>,
     reporter: &'a Reporter<'a>,
@@ -46,7 +45,7 @@ struct Archiver<'a> {
 }
 
 /// Writes an archive until it is complete or broken, and removes it from its table then.
-pub(crate) async fn run(admin: &Admin, table: TableId, archive: Archive) {
+pub(crate) async fn run(admin: &BackupAdmin, table: TableId, archive: Archive) {
     let reporter = admin.reports.on_backups(table, Topic::Rounds(archive.id));
     let began = Instant::now();
     reporter
@@ -55,7 +54,7 @@ pub(crate) async fn run(admin: &Admin, table: TableId, archive: Archive) {
 }
 
 async fn attempt(
-    admin: &Admin,
+    admin: &BackupAdmin,
     table: TableId,
     archive: Archive,
     reporter: &Reporter<'_>,
@@ -111,7 +110,7 @@ async fn attempt(
     if !archive.is_continuous() {
         return record::remove_archive(admin, table, archive.id).await;
     }
-    let timeline = admin.shared.archive_lists.in_turn(Timeline::read(&folder));
+    let timeline = admin.backups.archive_lists.in_turn(Timeline::read(&folder));
     let after_millis = match timeline.await?.window(0) {
         Some(window) => *window.end(),
         None => gap_start(&folder).await?,
@@ -153,7 +152,7 @@ impl<'a> Archiver<'a> {
             );
             let recent = gap.as_ref().filter(|_| age < timing.day);
             notice.trouble(recent.map(describe_gap));
-            let lists = &self.admin.shared.archive_lists;
+            let lists = &self.admin.backups.archive_lists;
             if lists.in_turn(Box::pin(self.is_copy_due())).await? {
                 self.continuous_copy().await?;
             }
@@ -219,7 +218,7 @@ impl<'a> Archiver<'a> {
     /// Keeps the table on this router until its copy is complete.
     fn begin(&self) -> share::Begun<'a> {
         let demand = share::of_table(self.folder.id.table);
-        self.admin.shared.share.begin(&demand)
+        self.admin.share.begin(&demand)
     }
 
     async fn continuous_copy(&mut self) -> Result<(), Error> {
@@ -288,7 +287,7 @@ impl<'a> Archiver<'a> {
             Ok::<_, Error>(())
         };
         self.admin
-            .shared
+            .backups
             .archive_lists
             .in_turn(Box::pin(check))
             .await?;
@@ -330,7 +329,7 @@ impl<'a> Archiver<'a> {
     async fn complete(&self, copy: u64, manifest: &Manifest) -> Result<(), Error> {
         let write = || async {
             let write = self.folder.write_manifest(copy, manifest);
-            match self.admin.shared.archive_lists.in_turn(write).await {
+            match self.admin.backups.archive_lists.in_turn(write).await {
                 Err(error) if !error.is_damage() => Err(error),
                 written => Ok(written),
             }

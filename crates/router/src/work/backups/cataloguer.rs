@@ -21,9 +21,8 @@ use model::{ClusterId, CollectTree as _, Level, TableId, TableState};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use super::{Error, active_key, fork, own_cluster, period_millis, repository};
-use crate::core::admin::Admin;
-use crate::core::admin::shared::CachedCatalogue;
+use super::state::CachedCatalogue;
+use super::{BackupAdmin, Error, active_key, fork, own_cluster, period_millis, repository};
 use crate::core::background::shards::soon;
 use crate::core::background::share;
 use crate::core::directory::{read, unavailable};
@@ -35,7 +34,7 @@ const KEPT_IDS: usize = 64;
 
 /// A cluster's catalogue, also if its key is missing. A large one is read only if it has changed.
 pub(super) async fn unverified(
-    admin: &Admin,
+    admin: &BackupAdmin,
     repository: &Repository,
     cluster: ClusterId,
 ) -> Result<Option<Keyed<Arc<Catalogue>>>, backup::Error> {
@@ -43,7 +42,7 @@ pub(super) async fn unverified(
         return Ok(None);
     };
     let keys = repository.encryption().keys.clone();
-    let cache = &admin.shared.catalogues;
+    let cache = &admin.backups.catalogues;
     let cached = cache.lock().get(&cluster).cloned();
     if let Some(cached) = cached.filter(|it| it.tag == tag && it.keys == keys) {
         return Ok(Some(cached.found));
@@ -68,7 +67,7 @@ pub(super) async fn unverified(
 
 /// The same, but it fails if the catalogue is locked for this repository.
 pub(super) async fn stored(
-    admin: &Admin,
+    admin: &BackupAdmin,
     repository: &Repository,
     cluster: ClusterId,
 ) -> Result<Option<Arc<Catalogue>>, backup::Error> {
@@ -81,7 +80,7 @@ pub(super) async fn stored(
 
 /// Like [`stored`], but `None` for a damaged one too.
 pub(super) async fn readable(
-    admin: &Admin,
+    admin: &BackupAdmin,
     repository: &Repository,
     cluster: ClusterId,
 ) -> Result<Option<Arc<Catalogue>>, backup::Error> {
@@ -95,7 +94,7 @@ pub(super) async fn readable(
 /// this cluster is a copy of the one that wrote it.
 ///
 /// Each new archive asks this. It fails if the archive would be plain although the catalogue has a key.
-pub(super) async fn is_unknown(admin: &Admin) -> Result<bool, Error> {
+pub(super) async fn is_unknown(admin: &BackupAdmin) -> Result<bool, Error> {
     let repository = repository(admin)?;
     let stored = match unverified(admin, &repository, own_cluster(admin)?).await {
         Ok(Some(found)) => found,
@@ -110,7 +109,7 @@ pub(super) async fn is_unknown(admin: &Admin) -> Result<bool, Error> {
 }
 
 /// Runs until it is dropped.
-pub(crate) async fn run(admin: &Admin, triggers: &Triggers, zookeeper: &dyn Coordination) {
+pub(crate) async fn run(admin: &BackupAdmin, triggers: &Triggers, zookeeper: &dyn Coordination) {
     if admin.options.backup_store.is_none() || admin.options.level < Level::FORMAT_6 {
         return std::future::pending().await;
     }
@@ -128,7 +127,7 @@ pub(crate) async fn run(admin: &Admin, triggers: &Triggers, zookeeper: &dyn Coor
 }
 
 struct Writer<'a> {
-    admin: &'a Admin,
+    admin: &'a BackupAdmin,
     triggers: &'a Triggers,
     zookeeper: &'a dyn Coordination,
     /// The newest catalogue that this task has seen in both the store and ZooKeeper.
@@ -153,7 +152,7 @@ impl Writer<'_> {
         let mut next_look = Instant::now();
         // Without a mark, the cluster has never used its store.
         while share::owns(admin, &share::of_catalogue())
-            && admin.shared.mark.path().is_some()
+            && admin.backups.mark.path().is_some()
             && let Ok(cluster) = own_cluster(admin)
         {
             let versions = Some((cluster, self.versions()));
@@ -180,8 +179,7 @@ impl Writer<'_> {
         let mut hasher = DefaultHasher::new();
         self.triggers.versions().hash(&mut hasher);
         self.admin
-            .shared
-            .key
+            .backup_key
             .record()
             .map(|it| it.generation)
             .hash(&mut hasher);

@@ -8,8 +8,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::record::{self, Kind};
-use super::{Error, cataloguer, describe, on_demand, own_cluster, retention};
-use crate::core::admin::Admin;
+use super::{BackupAdmin, Error, cataloguer, describe, on_demand, own_cluster, retention};
 use crate::core::background::reporter::Topic;
 use crate::core::background::shards::soon;
 use crate::core::background::share;
@@ -21,7 +20,7 @@ type Failures = Vec<(TableId, Error)>;
 
 /// One visit to all tables.
 struct Pass<'a> {
-    admin: &'a Admin,
+    admin: &'a BackupAdmin,
     repository: Repository,
     /// The time by the retention clock.
     now_millis: u64,
@@ -30,7 +29,7 @@ struct Pass<'a> {
 }
 
 /// Runs until it is dropped.
-pub(crate) async fn run(admin: &Admin) {
+pub(crate) async fn run(admin: &BackupAdmin) {
     if admin.options.backup_store.is_none() {
         return std::future::pending().await;
     }
@@ -47,7 +46,7 @@ pub(crate) async fn run(admin: &Admin) {
         let pause = every.min(collects_at.saturating_duration_since(Instant::now()));
         tokio::select! {
             biased;
-            () = admin.shared.clean_up_due.notified() => collects_at = Instant::now(),
+            () = admin.backups.clean_up_due.notified() => collects_at = Instant::now(),
             Ok(()) = keys.changed() => collects_at = Instant::now(),
             () = sleep(pause) => {}
         }
@@ -75,7 +74,10 @@ pub(crate) async fn run(admin: &Admin) {
     }
 }
 
-async fn visit_all(admin: &Admin, collection: Option<&mut Failures>) -> Result<Failures, Error> {
+async fn visit_all(
+    admin: &BackupAdmin,
+    collection: Option<&mut Failures>,
+) -> Result<Failures, Error> {
     let clock = retention::clock(admin)?;
     let (repository, cluster) = (clock.repository.clone(), clock.cluster);
     let (mut tables, mut failures) = (repository.tables().await?, Vec::new());
@@ -107,7 +109,7 @@ async fn visit_all(admin: &Admin, collection: Option<&mut Failures>) -> Result<F
 
 /// Whether a table that the directory lacks may not have been deleted. The catalogue also knows the
 /// lost tables whose names an operator has freed, so this fails if it is damaged or locked.
-async fn may_be_lost(admin: &Admin, table: TableId) -> Result<bool, Error> {
+async fn may_be_lost(admin: &BackupAdmin, table: TableId) -> Result<bool, Error> {
     if admin.directory.may_return(table) {
         return Ok(true);
     }

@@ -9,7 +9,7 @@ use model::{
     Bounds, Closed, Command, Level, Response, RoundId, Rounds, TableId, Timestamp, Upkeep, split,
 };
 
-use super::Error;
+use super::{BackupAdmin, Error};
 use crate::core::admin::Admin;
 use crate::core::background::shards::send_to_all;
 use crate::core::data_nodes::unexpected_response;
@@ -30,7 +30,7 @@ pub(super) struct Answers {
 /// Closes all shards at a time. Fails if one of them says that the archive is broken. A shard that
 /// has split is missing in the answers, until its children are listed.
 pub(super) async fn close(
-    admin: &Admin,
+    admin: &BackupAdmin,
     table: TableId,
     archive: u64,
     time: Timestamp,
@@ -38,7 +38,7 @@ pub(super) async fn close(
     if let Some(lead) = lead_of(time, admin.now_millis()) {
         tokio::time::sleep(lead).await;
     }
-    let round = admin.shared.round_ids.next(admin.now_millis());
+    let round = admin.backups.round_ids.next(admin.now_millis());
     let close = |shard: &model::Shard| {
         Command::from(if notes_rounds(admin, shard) {
             Upkeep::CloseRound {

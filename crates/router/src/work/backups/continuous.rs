@@ -15,7 +15,7 @@ use watchdog::tasks::spawn_owned;
 
 use super::record::{Kind, Named};
 use super::round::Writer;
-use super::{Error, active_key, own_folder, period_start, record};
+use super::{BackupAdmin, Error, active_key, own_folder, period_start, record};
 use crate::core::access::clearance::Judged;
 use crate::core::admin::Admin;
 use crate::core::background::backoff::DEFAULT_BACKOFF;
@@ -33,7 +33,7 @@ pub(crate) struct Recovery {
 /// `None` if point-in-time restore is off. Without the backup store it offers no times, so that
 /// tools can still describe the table.
 pub(crate) async fn describe(
-    admin: &Admin,
+    admin: &BackupAdmin,
     table: &Table,
     region: Region<'_>,
     deadline: Instant,
@@ -56,7 +56,7 @@ pub(crate) async fn describe(
 /// Turns point-in-time restore on, or changes its period. A small table is restorable on return.
 /// If the store has lost the archive, another one begins.
 pub(crate) async fn turn_on(
-    admin: &Admin,
+    admin: &BackupAdmin,
     name: Named<'_>,
     region: Region<'_>,
     days: u32,
@@ -98,7 +98,7 @@ pub(crate) async fn turn_on(
 /// Turns point-in-time restore on for the cluster's policy, unless the table has changed since it
 /// was read.
 pub(super) async fn turn_on_by_default(
-    admin: &Admin,
+    admin: &BackupAdmin,
     entry: &TableEntry,
     days: u32,
 ) -> Result<(), Error> {
@@ -109,7 +109,7 @@ pub(super) async fn turn_on_by_default(
 /// Turns point-in-time restore off, also against the cluster's policy. The archive stays until its
 /// period is over.
 pub(crate) async fn turn_off(
-    admin: &Admin,
+    admin: &BackupAdmin,
     name: Named<'_>,
     region: Region<'_>,
     deadline: Instant,
@@ -172,7 +172,11 @@ async fn set_period(
 }
 
 /// Deletes the history of a table that is gone.
-pub(crate) async fn discard(admin: &Admin, table: TableId, archive: u64) -> Result<(), Error> {
+pub(crate) async fn discard(
+    admin: &BackupAdmin,
+    table: TableId,
+    archive: u64,
+) -> Result<(), Error> {
     let folder = own_folder(admin, table, archive)?;
     folder.withdraw().await?;
     folder.purge().await?;
@@ -181,14 +185,14 @@ pub(crate) async fn discard(admin: &Admin, table: TableId, archive: u64) -> Resu
 
 /// Records in the store why a table's continuous archive has ended. Otherwise a restore of the whole
 /// cluster would go back to that time. If the store is away, this goes on in the background.
-pub(super) async fn note_end(admin: &Admin, table: &Table, cause: Ending) {
+pub(super) async fn note_end(admin: &BackupAdmin, table: &Table, cause: Ending) {
     if let Some(archive) = table.features.backups.continuous() {
         note_end_of(admin, table.id, archive.id, cause).await;
     }
 }
 
 /// The same for any archive.
-pub(super) async fn note_end_of(admin: &Admin, table: TableId, archive: u64, cause: Ending) {
+pub(super) async fn note_end_of(admin: &BackupAdmin, table: TableId, archive: u64, cause: Ending) {
     if let Ok(folder) = own_folder(admin, table, archive) {
         let end = End {
             millis: admin.now_millis(),
@@ -215,7 +219,7 @@ pub(super) async fn note_end_of(admin: &Admin, table: TableId, archive: u64, cau
 
 /// Begins another archive in place of a broken one.
 pub(super) async fn replace(
-    admin: &Admin,
+    admin: &BackupAdmin,
     name: &TableName,
     broken: u64,
     gap: Gap,
@@ -240,7 +244,7 @@ pub(super) async fn replace(
 /// Makes a new archive the table's continuous one, and returns its id. `None` if the table has
 /// changed since it was read.
 async fn begin(
-    admin: &Admin,
+    admin: &BackupAdmin,
     entry: &TableEntry,
     (settings, days): (TableSettings, u32),
     gap: Option<Gap>,
@@ -263,7 +267,7 @@ async fn begin(
 
 /// Writes the `archive.json` of a history, which must precede the change of the table's record.
 pub(super) async fn create_folder(
-    admin: &Admin,
+    admin: &BackupAdmin,
     table: &Table,
     (items, bytes): (u64, u64),
     id: u64,
@@ -289,7 +293,7 @@ pub(super) async fn create_folder(
 /// Runs rounds until all writes that were confirmed before the call can be restored. Returns the
 /// newest millisecond that can then be restored.
 pub(super) async fn flush(
-    admin: &Admin,
+    admin: &BackupAdmin,
     table: &Table,
     archive: u64,
     deadline: Instant,

@@ -3,8 +3,8 @@
 use backup::Folder;
 use futures::{StreamExt as _, stream};
 
-use crate::core::admin::Admin;
-use crate::core::background::reader::{Piece, Reader};
+use super::BackupAdmin;
+use super::reader::{Piece, Reader};
 use crate::core::background::reporter::Reporter;
 
 /// The files of a copy that lacks only its manifest.
@@ -16,7 +16,7 @@ pub(super) struct Copied {
 }
 
 /// Writes all files of a new copy. It repeats each step until it succeeds, and reports why it waits.
-pub(super) async fn copy(admin: &Admin, folder: &Folder, reporter: &Reporter<'_>) -> Copied {
+pub(super) async fn copy(admin: &BackupAdmin, folder: &Folder, reporter: &Reporter<'_>) -> Copied {
     let id = rand::random();
     let folder = &folder.in_background(&admin.options.environment.scheduler);
     let read = |reader: Reader| async move {

@@ -13,7 +13,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tracing::warn;
 
 use super::record::Kind;
-use super::{Error, close, continuous, fork, own_cluster, own_folder, record, repository};
+use super::{
+    BackupAdmin, Error, close, continuous, fork, own_cluster, own_folder, record, repository,
+};
 use crate::core::admin::Admin;
 use crate::core::background::reporter::Topic;
 use crate::core::background::shards::soon;
@@ -26,7 +28,7 @@ pub(crate) const HELD_BY_BACKUP: &str = "held_by_backup";
 /// Fails while a manual backup of the table runs. With point-in-time restore, it waits until the
 /// writes before the call can be restored.
 pub(crate) async fn prepare(
-    admin: &Admin,
+    admin: &BackupAdmin,
     table: &Table,
     deadline: Instant,
 ) -> Result<(), api::Error> {
@@ -68,7 +70,7 @@ pub(crate) async fn prepare(
 }
 
 /// A backup begins without its `archive.json`, and the store may be away. Then its id decides.
-async fn is_scheduled(admin: &Admin, table: &Table, archive: u64) -> bool {
+async fn is_scheduled(admin: &BackupAdmin, table: &Table, archive: u64) -> bool {
     if Kind::of(archive) != Kind::Scheduled {
         return false;
     }
@@ -88,7 +90,7 @@ async fn is_scheduled(admin: &Admin, table: &Table, archive: u64) -> bool {
     }
 }
 
-async fn is_complete(admin: &Admin, table: &Table, archive: u64) -> Result<bool, Error> {
+async fn is_complete(admin: &BackupAdmin, table: &Table, archive: u64) -> Result<bool, Error> {
     Ok(!own_folder(admin, table.id, archive)?
         .copies()
         .await?
@@ -97,7 +99,7 @@ async fn is_complete(admin: &Admin, table: &Table, archive: u64) -> Result<bool,
 }
 
 /// Called once the deletion is certain. An older controller would not end the archive.
-pub(crate) async fn conclude(admin: &Admin, table: &Table) {
+pub(crate) async fn conclude(admin: &BackupAdmin, table: &Table) {
     for archive in table.features.backups.on_demand() {
         // It ends with the table's duties. If it gets complete first, this note is ignored.
         if Kind::of(archive.id) == Kind::Scheduled {
@@ -119,7 +121,7 @@ async fn has_older_process(admin: &Admin, table: &Table) -> bool {
 }
 
 /// Ends the continuous archive of a table that is being deleted, and so lets the deletion go on.
-pub(crate) async fn store_last_writes(admin: &Admin, table: &Table, archive: u64) {
+pub(crate) async fn store_last_writes(admin: &BackupAdmin, table: &Table, archive: u64) {
     let reporter = admin.reports.on_backups(table.id, Topic::LastWrites);
     let waits = format!(
         "its deletion waits until the backup store has its last writes, or `minidynamo backup disable {}` gives them up",
@@ -135,7 +137,7 @@ pub(crate) async fn store_last_writes(admin: &Admin, table: &Table, archive: u64
         .await;
 }
 
-async fn end_archive(admin: &Admin, table: &Table, archive: u64) -> Result<(), Error> {
+async fn end_archive(admin: &BackupAdmin, table: &Table, archive: u64) -> Result<(), Error> {
     let folder = own_folder(admin, table.id, archive)?;
     // After a recorded end, the replicas may be gone.
     if folder

@@ -7,7 +7,9 @@ use ::dynamodb::backup::{BackupArn, key};
 use backup::{Definition, End, Ending, Folder, Info};
 use model::{ArchiveId, ClusterId, Table, Timestamp};
 
-use super::{Error, cataloguer, own_cluster, period_millis, period_start, record, repository};
+use super::{
+    BackupAdmin, Error, cataloguer, own_cluster, period_millis, period_start, record, repository,
+};
 use crate::core::admin::Admin;
 use crate::core::background::shards::{has_shards, soon};
 use crate::core::directory::TableEntry;
@@ -71,7 +73,7 @@ type Filter<'a> = &'a (dyn Fn(ArchiveId, &Info) -> bool + Sync);
 
 /// A cluster and its copy can have backups with the same ARN. Unless the request names a cluster,
 /// this one's comes first.
-pub(crate) async fn find(admin: &Admin, arn: &BackupArn) -> Result<Option<Backup>, Error> {
+pub(crate) async fn find(admin: &BackupAdmin, arn: &BackupArn) -> Result<Option<Backup>, Error> {
     let Some(wanted) = arn.key else {
         return Ok(None);
     };
@@ -106,7 +108,7 @@ pub(crate) async fn find(admin: &Admin, arn: &BackupArn) -> Result<Option<Backup
 
 /// A backup that a cluster has made under one of its former ids.
 async fn find_left_behind(
-    admin: &Admin,
+    admin: &BackupAdmin,
     arn: &BackupArn,
     cluster: ClusterId,
 ) -> Result<Option<Backup>, Error> {
@@ -136,7 +138,7 @@ async fn find_left_behind(
 /// `None` if the archive is not wanted, is being written for point-in-time restore, or offers
 /// nothing.
 pub(super) async fn read(
-    admin: &Admin,
+    admin: &BackupAdmin,
     folder: &Folder,
     is_wanted: Filter<'_>,
 ) -> Result<Option<Backup>, Error> {
@@ -179,7 +181,7 @@ async fn has_manifest(folder: &Folder) -> Result<bool, Error> {
 
 /// An archive whose `archive.json` is locked. Without its key, that file still shows the names.
 async fn locked(
-    admin: &Admin,
+    admin: &BackupAdmin,
     folder: &Folder,
     error: backup::Error,
     is_wanted: Filter<'_>,
@@ -198,7 +200,7 @@ async fn locked(
 /// An archive whose `archive.json` can't be read must still be listed, or a restore of its cluster
 /// would leave its table out unnoticed. Unless a change file has the table, its id is its name.
 async fn nameless(
-    admin: &Admin,
+    admin: &BackupAdmin,
     folder: &Folder,
     damage: backup::Error,
     is_wanted: Filter<'_>,
@@ -298,7 +300,7 @@ async fn state(admin: &Admin, folder: &Folder, info: &Info) -> Result<State, Err
     ))
 }
 
-async fn history(admin: &Admin, folder: &Folder) -> Result<Option<State>, Error> {
+async fn history(admin: &BackupAdmin, folder: &Folder) -> Result<Option<State>, Error> {
     let timeline = super::timeline(admin, folder, None).await?;
     let (Some(newest), Some((_, copy))) = (&timeline.newest, timeline.copies.complete.last())
     else {

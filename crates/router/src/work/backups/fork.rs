@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout_at};
 use tracing::warn;
 
 use super::close::{self, Answers};
-use super::{Error, own_cluster, record, repository};
+use super::{BackupAdmin, Error, own_cluster, record, repository};
 use crate::core::admin::Admin;
 use crate::core::background::shards::{current, soon};
 use crate::core::directory::{read, unavailable};
@@ -63,7 +63,7 @@ impl Guard {
     /// listed them, and the time that this took.
     pub(super) async fn check(
         &mut self,
-        admin: &Admin,
+        admin: &BackupAdmin,
         folder: &Folder,
         (last, fresh): (u64, Option<(ChangeFiles, Duration)>),
         answers: &Answers,
@@ -122,7 +122,7 @@ impl Guard {
 /// Asks the shards again, because a file may be newer than their last answers. Leaves the folder if
 /// it is not the cluster's own.
 async fn judge(
-    admin: &Admin,
+    admin: &BackupAdmin,
     id: ArchiveId,
     is_own: impl Fn(&Answers) -> Option<bool>,
 ) -> Result<(), Error> {
@@ -171,7 +171,7 @@ fn is_own(header: &Header, answers: &Answers) -> Option<bool> {
 }
 
 /// Leaves the folder if a copy of the cluster has made one of the table's newest backups.
-pub(super) async fn check_backups(admin: &Admin, table: &Table) -> Result<(), Error> {
+pub(super) async fn check_backups(admin: &BackupAdmin, table: &Table) -> Result<(), Error> {
     let repository = repository(admin)?;
     let folder = (own_cluster(admin)?, table.id);
     let first = stamps::first_known(&table.features);
@@ -230,7 +230,7 @@ pub(super) fn reason(left: ClusterId) -> String {
 ///
 /// If ZooKeeper has lost an id, the cluster takes that id again.
 pub(super) async fn left_behind(
-    admin: &Admin,
+    admin: &BackupAdmin,
     folder: &Folder,
 ) -> Result<Option<ClusterId>, Error> {
     let (id, ids) = (folder.id, ids(admin));
@@ -262,7 +262,7 @@ pub(super) async fn left_behind(
 }
 
 /// Whether a copy of the cluster has made this backup. With a schedule, both choose the same numbers.
-async fn is_of_copy(admin: &Admin, id: ArchiveId) -> Result<bool, Error> {
+async fn is_of_copy(admin: &BackupAdmin, id: ArchiveId) -> Result<bool, Error> {
     let info = match repository(admin)?.folder(id).unverified().info().await {
         Err(error) if error.is_damage() => None,
         info => info?,

@@ -9,7 +9,9 @@ use futures::future::try_join_all;
 use model::ClusterId;
 use tokio::time::Instant;
 
-use super::{Error, active_key, cataloguer, describe, own_cluster, record, repository};
+use super::{
+    BackupAdmin, Error, active_key, cataloguer, describe, own_cluster, record, repository,
+};
 use crate::core::admin::Admin;
 
 /// How many archives are read at a time.
@@ -40,7 +42,7 @@ pub(crate) struct Page {
 }
 
 /// The page after this path. It ends soon after `until`, also if it is not full.
-pub(crate) async fn page(admin: &Admin, after: &str, until: Instant) -> Result<Page, Error> {
+pub(crate) async fn page(admin: &BackupAdmin, after: &str, until: Instant) -> Result<Page, Error> {
     active_key::refresh(admin).await?;
     let repository = repository(admin)?;
     let mut page = Page::default();
@@ -78,7 +80,7 @@ fn end_of(folder: &str) -> String {
     format!("{folder}/~")
 }
 
-async fn of_catalogue(admin: &Admin, cluster: ClusterId) -> Result<Option<Needs>, Error> {
+async fn of_catalogue(admin: &BackupAdmin, cluster: ClusterId) -> Result<Option<Needs>, Error> {
     let mut needs = Needs {
         path: catalogue::path(cluster),
         kind: "catalogue",

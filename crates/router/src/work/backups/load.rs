@@ -8,11 +8,11 @@ use model::{Archive, ArchiveId, IndexWrite, Table, TableId, Timestamp};
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
+use super::loader::Loader;
 use super::record::Kind;
-use super::{Error, continuous, record, repository};
+use super::{BackupAdmin, Error, continuous, record, repository};
 use crate::core::admin::Admin;
 use crate::core::background::backoff::DEFAULT_BACKOFF;
-use crate::core::background::loader::Loader;
 use crate::core::background::reporter::Topic;
 use crate::core::background::shards::soon;
 use crate::core::tables::describe;
@@ -40,7 +40,7 @@ impl Target for Loader<'_> {
 
 /// Restores a table. Returns when it has all items, or has failed for good.
 pub(crate) async fn restore(
-    admin: &Admin,
+    admin: &BackupAdmin,
     table: TableId,
     archive: ArchiveId,
     copy: u64,
@@ -54,7 +54,7 @@ pub(crate) async fn restore(
 }
 
 async fn attempt(
-    admin: &Admin,
+    admin: &BackupAdmin,
     table: TableId,
     archive: ArchiveId,
     copy: u64,
@@ -62,7 +62,7 @@ async fn attempt(
 ) -> Result<(), Error> {
     let folder = repository(admin)?.folder(archive);
     let folder = folder.in_background(&admin.options.environment.scheduler);
-    let permit = admin.shared.loads.acquire().await;
+    let permit = admin.backups.loads.acquire().await;
     let mut loader = Loader::new(admin, table).await?;
     match backup::replay(&folder, copy, time, &mut loader).await {
         Ok(()) => {
@@ -88,7 +88,7 @@ pub(crate) async fn suspect(folder: &Folder, copy: u64, damage: &backup::Error) 
 
 /// Clears the mark, and turns the [pending settings](Pending) on in the same write. The table serves
 /// once its global indexes are built.
-pub(crate) async fn finish(admin: &Admin, table: TableId) -> Result<(), Error> {
+pub(crate) async fn finish(admin: &BackupAdmin, table: TableId) -> Result<(), Error> {
     while let Some(entry) = record::latest(admin, table).await? {
         let mut next = entry.value.clone();
         if next.features.backups.loading.take().is_none() {
@@ -122,7 +122,7 @@ pub(crate) async fn finish(admin: &Admin, table: TableId) -> Result<(), Error> {
 
 /// A store that can only be read must not keep the table from serving. The table's description then
 /// says that it lacks its history.
-async fn add_history(admin: &Admin, table: &mut Table, days: u32) {
+async fn add_history(admin: &BackupAdmin, table: &mut Table, days: u32) {
     let id = table.features.version;
     let size = describe::size(admin, table).await;
     let deadline = soon();

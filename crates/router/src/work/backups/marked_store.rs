@@ -16,16 +16,15 @@ use async_trait::async_trait;
 use backup::{Entry, Refusal, Store, StoreError};
 use bytes::Bytes;
 
-use super::{Error, mark, write_check};
-use crate::core::admin::Admin;
+use super::{BackupAdmin, Error, mark, write_check};
 
 pub(super) struct MarkedStore {
-    admin: Admin,
+    admin: BackupAdmin,
     store: Arc<dyn Store>,
 }
 
 impl MarkedStore {
-    pub(super) fn new(admin: Admin, store: Arc<dyn Store>) -> Self {
+    pub(super) fn new(admin: BackupAdmin, store: Arc<dyn Store>) -> Self {
         Self { admin, store }
     }
 

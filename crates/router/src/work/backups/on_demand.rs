@@ -22,7 +22,8 @@ use watchdog::tasks::spawn_owned;
 use super::describe::{Backup, State};
 use super::record::{Kind, Named};
 use super::{
-    Error, active_key, cataloguer, close, fork, own_cluster, own_folder, record, repository,
+    BackupAdmin, Error, active_key, cataloguer, close, fork, own_cluster, own_folder, record,
+    repository,
 };
 use crate::core::access::clearance::Judged;
 use crate::core::admin::Admin;
@@ -38,7 +39,7 @@ const AT_ONCE: usize = 32;
 
 /// Begins a backup of each table. All have the same time, so they cut through no transaction.
 pub(crate) async fn create(
-    admin: &Admin,
+    admin: &BackupAdmin,
     tables: &[Named<'_>],
     name: &str,
     deadline: Instant,
@@ -75,7 +76,7 @@ pub(crate) async fn create(
 
 /// Like [`create`], but leaves out the tables that can't be backed up now. Returns their errors.
 pub(super) async fn create_scheduled(
-    admin: &Admin,
+    admin: &BackupAdmin,
     tables: &[&Table],
     name: &str,
     scheduled: Scheduled,
@@ -186,7 +187,7 @@ async fn can_stamp(admin: &Admin, table: &Table) -> Result<bool, Error> {
 }
 
 async fn fix_time(
-    admin: &Admin,
+    admin: &BackupAdmin,
     archives: &[(Table, u64)],
     (name, scheduled): (&str, Option<Scheduled>),
     deadline: Instant,
@@ -246,7 +247,12 @@ async fn fix_time(
     Ok(backups)
 }
 
-async fn write_info(admin: &Admin, table: TableId, id: u64, info: Info) -> Result<Backup, Error> {
+async fn write_info(
+    admin: &BackupAdmin,
+    table: TableId,
+    id: u64,
+    info: Info,
+) -> Result<Backup, Error> {
     let folder = own_folder(admin, table, id)?;
     folder.write_info(&info).await?;
     Ok(Backup {
@@ -258,7 +264,7 @@ async fn write_info(admin: &Admin, table: TableId, id: u64, info: Info) -> Resul
 
 /// Closes all shards of the tables at a time. Returns their highest timestamp.
 async fn close_all(
-    admin: &Admin,
+    admin: &BackupAdmin,
     archives: &[(Table, u64)],
     time: Timestamp,
     deadline: Instant,
@@ -275,7 +281,7 @@ async fn close_all(
 }
 
 async fn close(
-    admin: &Admin,
+    admin: &BackupAdmin,
     table: &Table,
     archive: u64,
     time: Timestamp,
@@ -331,7 +337,7 @@ pub(crate) async fn cancel(
 }
 
 /// Removes a backup that is not running, or an archive that has ended.
-pub(crate) async fn delete(admin: &Admin, backup: &Backup) -> Result<(), Error> {
+pub(crate) async fn delete(admin: &BackupAdmin, backup: &Backup) -> Result<(), Error> {
     let (id, folder) = (backup.id, repository(admin)?.folder(backup.id));
     let since = admin.now_millis().saturating_sub(backup::IDLE_MILLIS);
     // A history under this cluster's id may be that of a copy.

@@ -21,8 +21,8 @@ use self::authentic::authenticate;
 use super::describe::{Backup, State};
 use super::round::Writer;
 use super::{
-    Error, cataloguer, continuous, fork, own_cluster, own_folder, period_millis, period_start,
-    repository, search,
+    BackupAdmin, Error, cataloguer, continuous, fork, own_cluster, own_folder, period_millis,
+    period_start, repository, search,
 };
 use crate::core::admin::Admin;
 use crate::core::background::shards::{has_shards, soon};
@@ -54,7 +54,7 @@ impl Point {
     /// `cluster` is the id in the request, which may be newer than that of the archive's folder.
     pub(crate) async fn take_latest_settings(
         &mut self,
-        admin: &Admin,
+        admin: &BackupAdmin,
         cluster: Option<ClusterId>,
     ) -> Result<(), Error> {
         let cluster = cluster.unwrap_or(self.archive.cluster);
@@ -75,7 +75,7 @@ impl Point {
 /// The content of a backup. Only a continuous archive takes a time `at`, and has its newest moment
 /// as the default.
 pub(crate) async fn of_backup(
-    admin: &Admin,
+    admin: &BackupAdmin,
     backup: &Backup,
     at: Option<u64>,
 ) -> Result<Point, Error> {
@@ -125,7 +125,7 @@ pub(crate) async fn of_backup(
 /// A table at the end of the millisecond `at`, or with all writes that were confirmed before the
 /// call. The time may also be in an earlier archive of this name, such as that of a deleted table.
 pub(crate) async fn at_time(
-    admin: &Admin,
+    admin: &BackupAdmin,
     name: &TableName,
     at: Option<u64>,
     deadline: Instant,
@@ -178,7 +178,7 @@ pub(crate) async fn at_time(
 }
 
 async fn of_table(
-    admin: &Admin,
+    admin: &BackupAdmin,
     table: &Table,
     mut at: Option<u64>,
     deadline: Instant,
@@ -211,7 +211,7 @@ async fn of_table(
             })?;
         at = at.or(Some(latest));
         let copies = folder.copies_for(Timestamp::end_of_millis(at.unwrap_or(latest)));
-        timeline.copies = admin.shared.call_lists.in_turn(Box::pin(copies)).await?;
+        timeline.copies = admin.backups.call_lists.in_turn(Box::pin(copies)).await?;
         (window, timeline.unreadable) = (timeline.copies.window(start, latest), None);
     } else {
         refuse_fork(admin, &folder, &timeline, deadline).await?;
@@ -239,13 +239,13 @@ async fn of_table(
 /// The newest times may come from a copy of the cluster, until a round notices that. A table whose
 /// shards are lost must be restored all the same.
 async fn refuse_fork(
-    admin: &Admin,
+    admin: &BackupAdmin,
     folder: &Folder,
     timeline: &Timeline,
     deadline: Instant,
 ) -> Result<(), Error> {
     let origin = timeline.newest.as_ref().and_then(|it| it.origin.as_ref());
-    if origin.is_some_and(|it| !admin.shared.round_ids.is_own(it.round)) {
+    if origin.is_some_and(|it| !admin.backups.round_ids.is_own(it.round)) {
         let mut writer = Writer::new(admin, folder.clone());
         let patience = deadline.saturating_duration_since(Instant::now()) / 4;
         drop(tokio::time::timeout(patience, writer.round(Timestamp::ZERO)).await);

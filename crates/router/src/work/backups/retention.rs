@@ -6,15 +6,15 @@ use model::ClusterId;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-use super::{Error, own_cluster, record, repository};
+use super::{BackupAdmin, Error, own_cluster, record, repository};
 use crate::core::admin::Admin;
 use crate::core::background::share;
 
-pub(super) fn clock(admin: &Admin) -> Result<RetentionClock<'_>, Error> {
+pub(super) fn clock(admin: &BackupAdmin) -> Result<RetentionClock<'_>, Error> {
     Ok(RetentionClock {
         repository: repository(admin)?,
         cluster: own_cluster(admin)?,
-        memory: &admin.shared.retention_clock,
+        memory: &admin.backups.retention_clock,
     })
 }
 
@@ -28,7 +28,10 @@ pub(crate) fn expiry_millis(admin: &Admin, cluster: ClusterId, info: &Info) -> O
 }
 
 /// Moves the clock forward for an operator, and begins a clean-up. Without a time, only reads it.
-pub(crate) async fn advance(admin: &Admin, to_millis: Option<u64>) -> Result<ClockReading, Error> {
+pub(crate) async fn advance(
+    admin: &BackupAdmin,
+    to_millis: Option<u64>,
+) -> Result<ClockReading, Error> {
     let clock = clock(admin)?;
     let Some(to_millis) = to_millis else {
         return Ok(clock.tick(admin.now_millis()).await?);
@@ -38,14 +41,14 @@ pub(crate) async fn advance(admin: &Admin, to_millis: Option<u64>) -> Result<Clo
         to = utc(reading.millis),
         "an operator has advanced the retention clock"
     );
-    admin.shared.retention_advanced.notify_one();
-    admin.shared.clean_up_due.notify_one();
+    admin.backups.retention_advanced.notify_one();
+    admin.backups.clean_up_due.notify_one();
     Ok(reading)
 }
 
 /// Stores the clock of a directory once in a round, so that a restart loses little running time.
 /// Runs until it is dropped.
-pub(crate) async fn run(admin: &Admin) {
+pub(crate) async fn run(admin: &BackupAdmin) {
     let store = admin.options.backup_store.as_ref();
     if !store.is_some_and(|it| it.is_directory()) {
         return std::future::pending().await;
@@ -63,14 +66,14 @@ pub(crate) async fn run(admin: &Admin) {
         let trouble = trouble.unwrap_or_else(|error| Some(error.to_string()));
         match &trouble {
             Some(reason) if !has_waited => warn!(reason, "the deletion of old backups waits"),
-            None if has_waited => admin.shared.clean_up_due.notify_one(),
+            None if has_waited => admin.backups.clean_up_due.notify_one(),
             _ => {}
         }
         has_waited = trouble.is_some();
         reporter.trouble(trouble);
         tokio::select! {
             biased;
-            () = admin.shared.retention_advanced.notified() => {}
+            () = admin.backups.retention_advanced.notified() => {}
             () = sleep(timing.round_every) => {}
         }
         ticks = true;
@@ -78,7 +81,7 @@ pub(crate) async fn run(admin: &Admin) {
 }
 
 /// Says so if the clock delays deletions by more than the pause between two clean-ups.
-async fn look(admin: &Admin, ticks: bool) -> Result<Option<String>, Error> {
+async fn look(admin: &BackupAdmin, ticks: bool) -> Result<Option<String>, Error> {
     let clock = clock(admin)?;
     let Some(millis) = clock.peek().await? else {
         return Ok(None);

@@ -29,9 +29,8 @@ use watchdog::tasks::spawn_owned;
 
 use super::close::{self, Answers};
 use super::fork::Guard;
-use super::{Error, active_key};
-use crate::core::admin::Admin;
-use crate::core::background::{changes, shards};
+use super::{BackupAdmin, Error, active_key, changes};
+use crate::core::background::shards;
 
 /// A transaction that holds the resolved time back for this long is reported, in milliseconds.
 const STUCK_MILLIS: u64 = 30_000;
@@ -42,7 +41,7 @@ const PAGES_AT_ONCE: usize = 8;
 
 /// Writes the change files of one archive. A round may be dropped at any moment.
 pub(super) struct Writer<'a> {
-    admin: &'a Admin,
+    admin: &'a BackupAdmin,
     folder: Folder,
     guard: Guard,
     /// The store has the changes up to these positions.
@@ -127,7 +126,7 @@ impl Reading<'_> {
 }
 
 impl<'a> Writer<'a> {
-    pub(super) fn new(admin: &'a Admin, folder: Folder) -> Self {
+    pub(super) fn new(admin: &'a BackupAdmin, folder: Folder) -> Self {
         Self {
             admin,
             folder,
@@ -203,7 +202,7 @@ impl<'a> Writer<'a> {
     async fn read_all(&mut self, info: &Info, answers: &Answers) -> Result<Reading<'a>, Error> {
         let (mut reading, mut sources) = (Reading::default(), answers.bounds.iter());
         if sources.any(|(source, it)| self.stored.get(source) < Some(&it.last)) {
-            reading.permit = self.admin.shared.rounds.acquire().await.ok();
+            reading.permit = self.admin.backups.rounds.acquire().await.ok();
         }
         let (mut next, mut new): (Vec<_>, Vec<_>) = (answers.bounds.clone().into_iter())
             .partition(|(source, _)| self.stored.contains_key(source));
@@ -295,7 +294,7 @@ impl<'a> Writer<'a> {
         (reading.permit, reading.turn) = (None, None);
         let sources = std::mem::take(&mut reading.unsettled);
         self.settle(sources.into_iter().collect()).await;
-        reading.permit = self.admin.shared.rounds.acquire().await.ok();
+        reading.permit = self.admin.backups.rounds.acquire().await.ok();
         Ok(())
     }
 

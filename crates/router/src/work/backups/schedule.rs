@@ -18,7 +18,9 @@ use tokio::time::{Instant, sleep};
 
 use self::standing::{Last, Standing};
 use super::record::Kind;
-use super::{Error, active_key, continuous, fork, on_demand, own_cluster, repository, retention};
+use super::{
+    BackupAdmin, Error, active_key, continuous, fork, on_demand, own_cluster, repository, retention,
+};
 use crate::core::admin::Admin;
 use crate::core::background::protection::{BackupPolicy, is_covered};
 use crate::core::background::shards::soon;
@@ -31,7 +33,7 @@ const AT_ONCE: usize = 16;
 const MOST_FAILED: usize = 64;
 
 /// Runs until it is dropped.
-pub(crate) async fn run(admin: &Admin) {
+pub(crate) async fn run(admin: &BackupAdmin) {
     join(turn_on_recovery(admin), back_up(admin)).await;
     std::future::pending::<()>().await;
 }
@@ -51,7 +53,7 @@ async fn check_level(admin: &Admin) -> Result<(), Error> {
     Ok(admin.check_level(Level::FORMAT_5, soon()).await?)
 }
 
-async fn turn_on_recovery(admin: &Admin) {
+async fn turn_on_recovery(admin: &BackupAdmin) {
     let (policy, timing) = (admin.options.backup_policy, &admin.options.timing.backups);
     let Some(days) = policy.recovery_days else {
         return;
@@ -80,7 +82,7 @@ async fn turn_on_recovery(admin: &Admin) {
     }
 }
 
-async fn back_up(admin: &Admin) {
+async fn back_up(admin: &BackupAdmin) {
     let (policy, timing) = (admin.options.backup_policy, &admin.options.timing.backups);
     let Some(every) = policy.every_millis else {
         return;
@@ -131,7 +133,7 @@ async fn back_up(admin: &Admin) {
 
 /// Looks into the store for the tables whose archives have changed, and from time to time for all.
 async fn review(
-    admin: &Admin,
+    admin: &BackupAdmin,
     tables: &[&Table],
     mut known: BTreeMap<TableId, Standing>,
 ) -> BTreeMap<TableId, Standing> {
@@ -156,7 +158,7 @@ async fn review(
     standings
 }
 
-async fn last_backup(admin: &Admin, table: &Table) -> Result<Option<Last>, Error> {
+async fn last_backup(admin: &BackupAdmin, table: &Table) -> Result<Option<Last>, Error> {
     fork::check_backups(admin, table).await?;
     let (repository, table) = (repository(admin)?, (own_cluster(admin)?, table.id));
     let every = admin.options.backup_policy.every_millis.unwrap_or_default();
@@ -186,7 +188,7 @@ async fn last_backup(admin: &Admin, table: &Table) -> Result<Option<Last>, Error
 }
 
 async fn begin(
-    admin: &Admin,
+    admin: &BackupAdmin,
     tables: &[&Table],
     policy: BackupPolicy,
     slot_millis: u64,

@@ -19,8 +19,7 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::describe::{self, Backup};
-use super::{Error, own_cluster, record, repository};
-use crate::core::admin::Admin;
+use super::{BackupAdmin, Error, own_cluster, record, repository};
 
 /// How many archives or folders are read at a time.
 const AT_ONCE: usize = 16;
@@ -40,7 +39,7 @@ pub(crate) struct Page {
 }
 
 struct Search<'a> {
-    admin: &'a Admin,
+    admin: &'a BackupAdmin,
     repository: Repository,
     request: &'a ListBackups,
     is_visible: Visible<'a>,
@@ -52,7 +51,10 @@ pub(crate) fn millis(id: ArchiveId, info: &Info) -> u64 {
 }
 
 /// The continuous archives of this name that this cluster has written and ended, newest first.
-pub(super) async fn histories(admin: &Admin, table: &TableName) -> Result<Vec<Backup>, Error> {
+pub(super) async fn histories(
+    admin: &BackupAdmin,
+    table: &TableName,
+) -> Result<Vec<Backup>, Error> {
     let (own, wanted) = (own_cluster(admin)?, ListBackups::histories(table.clone()));
     let page = list(admin, &wanted, &|cluster, _| cluster == own, None).await?;
     Ok(page.backups.into_iter().rev().collect())
@@ -60,7 +62,7 @@ pub(super) async fn histories(admin: &Admin, table: &TableName) -> Result<Vec<Ba
 
 /// The next page. It ends soon after `until`, also if it is not full.
 pub(crate) async fn list(
-    admin: &Admin,
+    admin: &BackupAdmin,
     request: &ListBackups,
     is_visible: Visible<'_>,
     until: Option<Instant>,
@@ -102,7 +104,7 @@ impl Search<'_> {
         let (all, mut wanted) = (self.repository.tables().await?, Vec::new());
         let ids: BTreeSet<_> = all.iter().map(|it| it.1).collect_tree();
         self.admin
-            .shared
+            .backups
             .stored_names
             .lock()
             .retain(|id, _| ids.contains(id));
@@ -123,7 +125,7 @@ impl Search<'_> {
     }
 
     async fn name_of(&self, table: TableFolder) -> Result<Option<TableName>, Error> {
-        let names = &self.admin.shared.stored_names;
+        let names = &self.admin.backups.stored_names;
         let living = self.admin.directory.snapshot().by_id(table.1).cloned();
         let known = living
             .map(|it| it.value.name.clone())

@@ -14,7 +14,7 @@ use model::{LoadFrom, Table};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
-use super::{Error, mark, repository, write_check};
+use super::{BackupAdmin, Error, mark, repository, write_check};
 use crate::core::admin::Admin;
 use crate::core::directory::unavailable;
 
@@ -24,7 +24,7 @@ const CHECKS_IN_A_ROUND: u32 = 6;
 const MAX_TROUBLE: usize = 600;
 
 /// Runs until it is dropped.
-pub(crate) async fn run(admin: &Admin, zookeeper: &dyn Coordination) -> Infallible {
+pub(crate) async fn run(admin: &BackupAdmin, zookeeper: &dyn Coordination) -> Infallible {
     loop {
         let Err(error) = follow(admin, zookeeper).await;
         debug!(%error, "can't follow the mark of the backup store");
@@ -32,13 +32,13 @@ pub(crate) async fn run(admin: &Admin, zookeeper: &dyn Coordination) -> Infallib
     }
 }
 
-async fn follow(admin: &Admin, zookeeper: &dyn Coordination) -> Result<Infallible, Error> {
+async fn follow(admin: &BackupAdmin, zookeeper: &dyn Coordination) -> Result<Infallible, Error> {
     let record = zookeeper.watch(&Node::BackupStore.path()).await;
     let mut record = record.map_err(unavailable)?;
     loop {
-        admin.shared.mark.refresh(zookeeper).await?;
+        mark::refresh(admin, zookeeper).await?;
         let checks = async {
-            if admin.shared.mark.path().is_some() {
+            if admin.backups.mark.path().is_some() {
                 return Ok(check_marked_store(admin).await);
             }
             tokio::select! {
@@ -55,7 +55,7 @@ async fn follow(admin: &Admin, zookeeper: &dyn Coordination) -> Result<Infallibl
     }
 }
 
-async fn check_marked_store(admin: &Admin) -> Infallible {
+async fn check_marked_store(admin: &BackupAdmin) -> Infallible {
     let Some(store) = &admin.options.backup_store else {
         let trouble =
             "it has no backup store, but the cluster has one: start it with --backup-store";
@@ -79,13 +79,13 @@ async fn check_marked_store(admin: &Admin) -> Infallible {
 }
 
 fn write_trouble(admin: &Admin) -> Option<String> {
-    let writes = admin.shared.share.store_writes.lock();
+    let writes = admin.share.store_writes.lock();
     let reason = writes.fault()?;
     Some(format!("it can't write to its backup store: {reason}"))
 }
 
 async fn look_for_mark(
-    admin: &Admin,
+    admin: &BackupAdmin,
     store: &dyn Store,
     report: impl Fn(Option<String>),
 ) -> Infallible {
@@ -104,7 +104,7 @@ async fn look_for_mark(
         let fails_again = std::mem::replace(&mut has_failed, trouble.is_some()) && has_failed;
         let is_checked =
             found_at.is_some_and(|it| !fails_again || it.elapsed() <= timing.round_every / 2);
-        admin.shared.share.set_store_checked(is_checked);
+        admin.share.set_store_checked(is_checked);
         report(trouble);
         sleep(timing.round_every / CHECKS_IN_A_ROUND).await;
     }
@@ -112,7 +112,7 @@ async fn look_for_mark(
 
 /// A new cluster that restores a lost one has no mark. The right store is then one that has the
 /// archive of a running restore.
-async fn look_for_restored_archives(admin: &Admin) -> Infallible {
+async fn look_for_restored_archives(admin: &BackupAdmin) -> Infallible {
     let Ok(repository) = repository(admin) else {
         return std::future::pending().await;
     };
@@ -133,10 +133,10 @@ async fn look_for_restored_archives(admin: &Admin) -> Infallible {
             .find_map(|it| source(&it.value));
         if let Some(archive) = archive {
             let is_there = matches!(repository.folder(archive).described().await, Ok(Some(_)));
-            admin.shared.share.set_store_checked(is_there);
+            admin.share.set_store_checked(is_there);
             sleep(admin.options.timing.backups.check_every).await;
         } else {
-            admin.shared.share.set_store_checked(false);
+            admin.share.set_store_checked(false);
             // Can't fail: the directory owns the sender.
             let _ = changes.changed().await;
         }
@@ -170,7 +170,7 @@ async fn compare_urls(admin: &Admin, zookeeper: &dyn Coordination) -> Result<Inf
 }
 
 fn report(admin: &Admin, trouble: Option<String>) {
-    let mut known = admin.shared.store_trouble.lock();
+    let mut known = admin.reports.store_trouble.lock();
     match (&*known, &trouble) {
         (None, Some(reason)) => warn!(reason, "this router has trouble with the backup store"),
         (Some(_), None) => info!("this router's trouble with the backup store has ended"),

@@ -15,8 +15,7 @@ use model::{ArchiveId, ClusterId, CollectTree as _, TableId, TableState};
 use tokio::time::Instant;
 
 use super::describe::{self, Backup, State};
-use super::{Error, cataloguer, own_cluster, record, repository};
-use crate::core::admin::Admin;
+use super::{BackupAdmin, Error, cataloguer, own_cluster, record, repository};
 
 /// How many folders are read at a time.
 const AT_ONCE: usize = 16;
@@ -24,7 +23,7 @@ const AT_ONCE: usize = 16;
 const PAGE_ENTRIES: usize = 100;
 
 struct Survey<'a> {
-    admin: &'a Admin,
+    admin: &'a BackupAdmin,
     repository: Repository,
     request: Request,
     backup_name: Option<&'a str>,
@@ -42,7 +41,7 @@ struct Found {
 
 /// The next page. It ends soon after `until`, also if it is not full. The caller checks the rights.
 pub(crate) async fn page(
-    admin: &Admin,
+    admin: &BackupAdmin,
     request: Request,
     backup_name: Option<&str>,
     until: Instant,
@@ -90,7 +89,7 @@ pub(crate) async fn page(
 
 /// A plain catalogue counts like a backup of the time at which it was written.
 async fn catalogue(
-    admin: &Admin,
+    admin: &BackupAdmin,
     repository: &Repository,
     cluster: ClusterId,
 ) -> Result<Option<Keyed<Arc<Catalogue>>>, backup::Error> {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use backup::StoreError;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::retention;
+use super::{BackupAdmin, retention};
 use crate::core::admin::Admin;
 
 /// How many trials fit between two rounds of an idle archive.
@@ -30,7 +30,7 @@ pub(super) async fn observe(
     bytes: usize,
     write: impl Future<Output = Result<(), StoreError>>,
 ) -> Result<(), StoreError> {
-    let share = &admin.shared.share;
+    let share = &admin.share;
     let usual = trial_pause(admin) + Duration::from_secs(bytes as u64) / SLOW_BYTES_PER_SECOND;
     // The doubt must come before the caller drops the write.
     let slow_after = usual.min(admin.options.timing.backups.store_timeout / 2);
@@ -50,8 +50,8 @@ pub(super) async fn observe(
 }
 
 /// Makes one trial at a time, and calls `report` after each. Runs until it is dropped.
-pub(super) async fn run(admin: &Admin, report: impl Fn()) -> Infallible {
-    let share = &admin.shared.share;
+pub(super) async fn run(admin: &BackupAdmin, report: impl Fn()) -> Infallible {
+    let share = &admin.share;
     let mut roster = share.roster_changes();
     let mut known = BTreeSet::new();
     loop {
@@ -81,7 +81,7 @@ pub(super) async fn run(admin: &Admin, report: impl Fn()) -> Infallible {
     }
 }
 
-async fn try_write(admin: &Admin) {
+async fn try_write(admin: &BackupAdmin) {
     // A router that has not read ZooKeeper yet learns nothing about its store.
     let Ok(clock) = retention::clock(admin) else {
         return;
@@ -92,6 +92,6 @@ async fn try_write(admin: &Admin) {
         Err(error) => Err(error.to_string()),
     };
     let round = admin.options.timing.backups.round_every;
-    let mut writes = admin.shared.share.store_writes.lock();
+    let mut writes = admin.share.store_writes.lock();
     writes.note_trial(result, Instant::now(), round);
 }

@@ -27,6 +27,7 @@ use crate::core::directory::TableEntry;
 use crate::core::session::Session;
 use crate::core::tables::split;
 use crate::core::transaction::sweep;
+use crate::work::backups::BackupAdmin;
 
 /// Limit on concurrent polls, destroys and writes. Seals have a limit of their own.
 const MAX_TASKS: usize = 64;
@@ -35,7 +36,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// Takes part in the election until the session ends. The future never completes: the caller drops
 /// it.
-pub(crate) async fn run(database: &Arc<Database>, session: &Arc<Session>) {
+pub(crate) async fn run(database: &Arc<Database>, admin: &BackupAdmin, session: &Arc<Session>) {
     let election = loop {
         match Election::join(Arc::clone(&session.store), session.router).await {
             Ok(election) => break election,
@@ -56,7 +57,6 @@ pub(crate) async fn run(database: &Arc<Database>, session: &Arc<Session>) {
         info!(router = %session.router, "this router is the controller");
         let mut deposed = leadership.clone();
         let doubted = features::Doubted::default();
-        let admin = database.own_admin();
         tokio::select! {
             biased;
             _ = deposed.wait_for(|leadership| !leadership.is_leader()) => {
@@ -66,7 +66,7 @@ pub(crate) async fn run(database: &Arc<Database>, session: &Arc<Session>) {
             () = restarting("recovering transactions", || sweep::run(&database.transactions, session)) => {}
             () = restarting("finding lost tables", || relist::run(database, session, &doubted)) => {}
             () = restarting("the settings of tables", || features::collect_doubts(database, &doubted)) => {}
-            () = restarting("the settings of tables", || features::run(database, session, &doubted)) => {}
+            () = restarting("the settings of tables", || features::run(database, admin, session, &doubted)) => {}
             () = restarting("completing indexes", || index_marks::run(database, session)) => {}
             () = restarting("repairs", || repair::run(database, session)) => {}
             () = restarting("splits", || splits::run(admin)) => {}

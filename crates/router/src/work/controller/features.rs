@@ -46,6 +46,7 @@ use crate::core::session::Session;
 use crate::core::tables::create::{self, NewTable};
 use crate::core::tables::quarantined::is_held;
 use crate::core::tables::{Wait, settings};
+use crate::work::backups::BackupAdmin;
 use crate::work::delete_table;
 
 /// The first pause between two checks.
@@ -63,9 +64,14 @@ pub(super) const AT_ONCE: usize = 32;
 pub(super) type Doubted = Mutex<BTreeSet<TableId>>;
 
 /// Runs until it is dropped.
-pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubted) {
+pub(super) async fn run(
+    database: &Database,
+    admin: &BackupAdmin,
+    session: &Session,
+    doubted: &Doubted,
+) {
     let mut schedule = LookSchedule::new(&database.directory, FIRST_PAUSE, LONGEST_PAUSE);
-    let mut waits = database.own_admin().reports.waits();
+    let mut waits = admin.reports.waits();
     // The snapshot of the last check, if that found nothing to do.
     let mut settled: Option<Arc<Snapshot>> = None;
     loop {
@@ -109,7 +115,10 @@ pub(super) async fn run(database: &Database, session: &Session, doubted: &Doubte
             if is_orphan || (is_due && !table.is_index()) {
                 work.push(async move {
                     let (work, done) = if is_orphan {
-                        ("The removal", delete_orphan(database, known, table).await)
+                        (
+                            "The removal",
+                            delete_orphan(database, admin, known, table).await,
+                        )
                     } else {
                         (
                             "A change of the indexes, stream, expiry or backups",
@@ -197,6 +206,7 @@ fn may_have_lost_owner(index: &Table, snapshot: &Snapshot, answers: &Answers) ->
 /// the record. One shard is enough to ask, because all shards know an index table that is complete.
 async fn delete_orphan(
     database: &Database,
+    admin: &BackupAdmin,
     snapshot: &Snapshot,
     index: &Table,
 ) -> Result<(), Error> {
@@ -213,7 +223,7 @@ async fn delete_orphan(
             }
         }
     }
-    delete_table::delete(database.own_admin(), &index.name, Wait::No, soon()).await
+    delete_table::delete(admin, &index.name, Wait::No, soon()).await
 }
 
 fn call() -> Call<'static> {

@@ -7,9 +7,8 @@ use environment::Duties;
 use model::{LoadFrom, Table, TableState};
 use tokio::time::sleep;
 
-use crate::core::admin::Admin;
 use crate::core::background::share;
-use crate::work::backups::{self, archiver, deletion, load};
+use crate::work::backups::{self, BackupAdmin, archiver, deletion, load};
 use crate::work::jobs::import;
 
 /// Work for a table.
@@ -21,12 +20,12 @@ enum Duty {
 }
 
 /// Runs until it is dropped, which ends all tasks.
-pub(super) async fn run(admin: &Admin) {
+pub(super) async fn run(admin: &BackupAdmin) {
     let mut tasks = Duties::new("backups and restores");
     let mut changes = admin.directory.changes();
-    let mut roster = admin.shared.share.roster_changes();
+    let mut roster = admin.share.roster_changes();
     let mut keys = admin.options.backup_keys.changes();
-    let mut active_key = admin.shared.key.changes();
+    let mut active_key = admin.backup_key.changes();
     // Counts the changes of both.
     let mut keying = 0_u64;
     loop {
@@ -79,7 +78,7 @@ fn duties(table: &Table) -> impl Iterator<Item = Duty> {
         .chain(loading.map(|_| Duty::Load))
 }
 
-async fn work(admin: &Admin, table: &Table, duty: Duty) {
+async fn work(admin: &BackupAdmin, table: &Table, duty: Duty) {
     let backups = &table.features.backups;
     match duty {
         Duty::Archive(id) => {

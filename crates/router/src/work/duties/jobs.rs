@@ -21,6 +21,7 @@ use crate::core::background::roster::Demand;
 use crate::core::background::shards::soon;
 use crate::core::background::share;
 use crate::core::tables::Wait;
+use crate::work::backups::BackupAdmin;
 use crate::work::delete_table;
 use crate::work::jobs;
 
@@ -47,8 +48,8 @@ enum State {
 type Known = BTreeMap<JobId, State>;
 
 /// Runs until it is dropped, which ends all tasks. `watch` covers the jobs.
-pub(super) async fn run(admin: &Admin, store: &dyn Coordination, watch: &mut Watch) {
-    let (mut roster, mut known) = (admin.shared.share.roster_changes(), Known::new());
+pub(super) async fn run(admin: &BackupAdmin, store: &dyn Coordination, watch: &mut Watch) {
+    let (mut roster, mut known) = (admin.share.roster_changes(), Known::new());
     let mut change = Some(Change::Everything);
     let mut tasks = Duties::new("exports and imports");
     let turns = Arc::new(Semaphore::new(TURNS));
@@ -66,7 +67,7 @@ pub(super) async fn run(admin: &Admin, store: &dyn Coordination, watch: &mut Wat
                 State::Running(title, demand) => Some((*id, (title.clone(), demand.clone()))),
                 State::Ended { .. } => None,
             });
-            *admin.shared.share.jobs.lock() = running.collect_tree();
+            *admin.share.jobs.lock() = running.collect_tree();
         }
         tables.borrow_and_update();
         roster.borrow_and_update();
@@ -158,7 +159,7 @@ async fn has_ended(admin: &Admin, id: JobId) -> bool {
     }
 }
 
-async fn work(admin: Admin, duty: Duty, turns: Arc<Semaphore>) {
+async fn work(admin: BackupAdmin, duty: Duty, turns: Arc<Semaphore>) {
     match duty {
         Duty::Work(id) => Box::pin(jobs::work(&admin, id, &turns)).await,
         Duty::Expire(id) => {

@@ -16,13 +16,13 @@ use super::bucket::Bucket;
 use super::packer::{Lines, Packer, Written};
 use super::{Stop, Work, advance, create_hidden, failure, internal, period, until};
 use crate::core::admin::Admin;
-use crate::core::background::reader::Reader;
 use crate::core::background::reporter::Reporter;
 use crate::core::background::shards;
-use crate::work::backups;
+use crate::work::backups::reader::Reader;
+use crate::work::backups::{self, BackupAdmin};
 
 pub(super) async fn attempt(
-    admin: &Admin,
+    admin: &BackupAdmin,
     job: &Job,
     export: &Export,
     work: &Work<'_>,
@@ -83,7 +83,7 @@ pub(super) async fn attempt(
 /// Returns the hidden table once it has all items. If two routers have created one each,
 /// either will do.
 async fn restore(
-    admin: &Admin,
+    admin: &BackupAdmin,
     job: &Job,
     export: &Export,
     reporter: &Reporter<'_>,
@@ -115,7 +115,7 @@ async fn restore(
 }
 
 /// Returns when the backup store has failed for too long. The restore itself would wait for ever.
-async fn store_stays_away(admin: &Admin, from: &LoadFrom, reporter: &Reporter<'_>) -> Stop {
+async fn store_stays_away(admin: &BackupAdmin, from: &LoadFrom, reporter: &Reporter<'_>) -> Stop {
     let LoadFrom::Archive { archive, .. } = *from else {
         return std::future::pending().await;
     };
@@ -138,7 +138,7 @@ async fn store_stays_away(admin: &Admin, from: &LoadFrom, reporter: &Reporter<'_
 }
 
 async fn write_items(
-    admin: &Admin,
+    admin: &BackupAdmin,
     table: TableId,
     packer: &mut Packer<'_>,
     reporter: &Reporter<'_>,

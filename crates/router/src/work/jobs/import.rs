@@ -17,16 +17,20 @@ use xxhash_rust::xxh3::Xxh3;
 use super::bucket::Bucket;
 use super::{Stop, Work, advance, compute, create, failure, internal, record, until};
 use crate::core::admin::Admin;
-use crate::core::background::loader::Loader;
 use crate::core::background::shards::{self, soon};
 use crate::core::directory::TableEntry;
 use crate::core::tables::create::NewTable;
-use crate::work::backups::load;
+use crate::work::backups::loader::Loader;
+use crate::work::backups::{BackupAdmin, load};
 
 /// The one source of the writes.
 const SOURCE: u32 = 0;
 
-pub(super) async fn attempt(admin: &Admin, mut job: Job, work: &Work<'_>) -> Result<(), Stop> {
+pub(super) async fn attempt(
+    admin: &BackupAdmin,
+    mut job: Job,
+    work: &Work<'_>,
+) -> Result<(), Stop> {
     if job.table_id.is_none() {
         job = begin(admin, &job).await?;
     }
@@ -61,9 +65,9 @@ pub(super) async fn attempt(admin: &Admin, mut job: Job, work: &Work<'_>) -> Res
 }
 
 /// Fixes the files, and creates the table unless an earlier attempt has done that.
-async fn begin(admin: &Admin, job: &Job) -> Result<Job, Stop> {
+async fn begin(admin: &BackupAdmin, job: &Job) -> Result<Job, Stop> {
     let bucket = Bucket::of(admin, job)?;
-    let list = admin.shared.import_lists.in_turn(bucket.list(&job.prefix));
+    let list = admin.backups.import_lists.in_turn(bucket.list(&job.prefix));
     let files = identify(&list.await?);
     let from = LoadFrom::Import(job.id.to_string());
     let found = admin.directory.look_up(job.table.clone(), soon()).await?;

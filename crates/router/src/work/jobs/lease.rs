@@ -11,6 +11,7 @@ use tokio::time::sleep;
 use super::{Stop, Work, advance, period, record};
 use crate::core::admin::Admin;
 use crate::core::directory::unavailable;
+use crate::work::backups::BackupAdmin;
 
 /// A lease lasts this many rounds of an idle archive: ten minutes.
 const ROUNDS: u64 = 10;
@@ -52,7 +53,7 @@ pub(crate) async fn end(admin: &Admin, id: JobId) -> Result<(), Error> {
 
 /// Loads the changes, frees its turn, and waits for the end of the lease.
 pub(super) async fn attempt(
-    admin: &Admin,
+    admin: &BackupAdmin,
     job: &Job,
     export: &Export,
     work: &Work<'_>,

@@ -12,8 +12,8 @@ use transfer::s3::DataFile;
 use super::bucket::Bucket;
 use super::{Stop, compute, internal};
 use crate::core::admin::Admin;
-use crate::core::background::reader::Piece;
 use crate::core::background::shards;
+use crate::work::backups::reader::Piece;
 
 /// What the next lines are made of.
 pub(super) enum Lines {

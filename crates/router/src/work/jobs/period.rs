@@ -21,14 +21,13 @@ use tokio::time::{Instant, sleep};
 
 use self::filter::{Filtered, KeyFilter};
 pub(crate) use self::join::{page, tables};
+use super::cursor::Cursor;
 use super::{Stop, advance, create_hidden, record, until};
-use crate::core::admin::Admin;
 use crate::core::background::backoff::DEFAULT_BACKOFF;
-use crate::core::background::cursor::Cursor;
-use crate::core::background::loader::Loader;
 use crate::core::background::reporter::Reporter;
 use crate::core::background::shards::soon;
-use crate::work::backups::{self, Error, load};
+use crate::work::backups::loader::Loader;
+use crate::work::backups::{self, BackupAdmin, Error, load};
 
 /// What a hidden table is for.
 #[derive(Clone, Copy)]
@@ -50,7 +49,7 @@ impl Role {
 }
 
 struct Load<'a> {
-    admin: &'a Admin,
+    admin: &'a BackupAdmin,
     job: &'a Job,
     export: &'a Export,
     reporter: &'a Reporter<'a>,
@@ -62,7 +61,7 @@ struct Load<'a> {
 
 /// Runs steps 1 and 2, unless they are done. Returns the record that names the tables.
 pub(super) async fn load(
-    admin: &Admin,
+    admin: &BackupAdmin,
     job: &Job,
     export: &Export,
     reporter: &Reporter<'_>,

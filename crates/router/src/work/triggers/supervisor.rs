@@ -35,7 +35,7 @@ struct Task {
 pub(crate) async fn run(database: &Arc<Database>, shared: &Arc<Triggers>, session: &Arc<Session>) {
     let (admin, store) = (database.own_admin(), &*session.store);
     let mut watch = share::watch(store, &Node::Triggers).await;
-    let mut roster = admin.shared.share.roster_changes();
+    let mut roster = admin.share.roster_changes();
     let (mut tasks, mut running) = (JoinSet::new(), BTreeMap::<String, Task>::new());
     let mut permits = shared.steering.permit.subscribe();
     let mut change = Some(Change::Everything);

@@ -26,7 +26,7 @@ impl Service {
         region: Region<'_>,
         call: Call<'_>,
     ) -> Result<String, Failure> {
-        let admin = self.database.admin(call, None, Right::Operator)?;
+        let admin = &self.backup_admin(call, None, Right::Operator)?;
         let found = survey::page(admin, request, backup_name, until).await?;
         let mut page = Page {
             cluster: found.cluster,

@@ -8,14 +8,13 @@ use model::job::Period;
 use tokio::time::Instant;
 
 use super::Failure;
-use crate::core::admin::Admin;
-use crate::work::backups;
 use crate::work::backups::restore::{self, Point};
+use crate::work::backups::{self, BackupAdmin};
 use crate::work::jobs::lease;
 use crate::work::jobs::record::Source;
 
 pub(super) async fn choose(
-    admin: &Admin,
+    admin: &BackupAdmin,
     new: &NewJob,
     table: &Table,
     deadline: Instant,
@@ -57,7 +56,7 @@ pub(super) async fn choose(
 }
 
 async fn point(
-    admin: &Admin,
+    admin: &BackupAdmin,
     table: &Table,
     at: Option<u64>,
     deadline: Instant,

@@ -7,12 +7,11 @@ use backup::{Folder, Info};
 use model::Timestamp;
 
 use super::Point;
-use crate::core::admin::Admin;
-use crate::work::backups::{Error, timeline};
+use crate::work::backups::{BackupAdmin, Error, timeline};
 
 /// `at` is the time in the request. `listed` is the `archive.json` by which the archive was found.
 pub(super) async fn authenticate(
-    admin: &Admin,
+    admin: &BackupAdmin,
     folder: &Folder,
     point: Point,
     at: Option<u64>,

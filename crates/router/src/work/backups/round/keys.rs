@@ -10,8 +10,8 @@
 use backup::{Definition, Header, Info, KeyId, Keyed};
 
 use super::{Answers, Error, Writer};
-use crate::core::background::{changes, shards};
-use crate::work::backups::{active_key, record};
+use crate::core::background::shards;
+use crate::work::backups::{active_key, changes, record};
 
 /// Whether a source may come from a split during the archive, whatever `archive.json` claims.
 pub(super) fn may_have_to_enter(source: u32, answers: &Answers) -> bool {
@@ -43,7 +43,7 @@ impl Writer<'_> {
 
     /// Whether the cluster has stopped using a key.
     fn is_retired(&self, key: Option<KeyId>) -> bool {
-        let Some((key, record)) = key.zip(self.admin.shared.key.record()) else {
+        let Some((key, record)) = key.zip(self.admin.backup_key.record()) else {
             return false;
         };
         record.former.contains(&key) || (record.is_off && record.key == Some(key))

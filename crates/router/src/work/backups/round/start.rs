@@ -17,7 +17,7 @@ impl Writer<'_> {
         if self.number.is_none() || self.lacks_settled(answers).is_some() {
             self.guard.rests_until = None;
             let find = Box::pin(self.find_stored(answers));
-            fresh = Some(admin.shared.archive_lists.in_turn(find).await?);
+            fresh = Some(admin.backups.archive_lists.in_turn(find).await?);
         }
         let newest = (self.number.unwrap_or_default(), fresh);
         for (name, header) in self

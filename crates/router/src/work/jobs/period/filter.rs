@@ -11,8 +11,8 @@ use backup::Target;
 use model::{IndexWrite, Key};
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
-use crate::core::background::loader::Loader;
 use crate::work::backups::Error;
+use crate::work::backups::loader::Loader;
 
 /// Each key sets this many bits.
 const BITS_OF_A_KEY: u32 = 3;

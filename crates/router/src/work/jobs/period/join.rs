@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::core::admin::Admin;
 use crate::core::background::Error;
-use crate::core::background::cursor::Cursor;
+use crate::work::jobs::cursor::Cursor;
 
 /// The attributes of a row in the table of the changes.
 const MILLIS: &str = "millis";

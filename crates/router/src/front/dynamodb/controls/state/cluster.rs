@@ -20,6 +20,7 @@ use crate::core::admin::Admin;
 use crate::core::background::shards::soon;
 use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::session::Session;
+use crate::work::backups::BackupAdmin;
 
 /// The most items on a page of a scan.
 const PAGE_ITEMS: u32 = 4096;
@@ -53,6 +54,10 @@ impl Cluster {
 
     pub(super) fn admin(&self) -> &Admin {
         self.first.database.own_admin()
+    }
+
+    pub(super) fn backup_admin(&self) -> BackupAdmin {
+        BackupAdmin::new(self.admin(), &self.first.backups)
     }
 
     pub(super) fn session(&self) -> Result<Arc<Session>, String> {

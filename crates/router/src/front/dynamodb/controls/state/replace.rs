@@ -43,7 +43,7 @@ const UNFINISHED: &str = "a reset has not finished this table: reset again, or d
 
 /// Deletes tables in any state, also protected ones, with their continuous archives.
 pub(super) async fn remove(cluster: &Cluster, tables: &[Table]) -> Result<(), String> {
-    let admin = cluster.admin();
+    let admin = &cluster.backup_admin();
     // The controller would replace an index table that goes before its owner.
     for is_index in [false, true] {
         let some = tables.iter().filter(|it| it.is_index() == is_index);
@@ -71,7 +71,7 @@ async fn condemn(cluster: &Cluster, table: &Table) -> Result<(), String> {
     let mut pauses = pauses();
     while let Some(now) = edit(cluster, table.id, without_history).await?
         && now.state == TableState::Available
-        && deletion::prepare(cluster.admin(), &now, soon())
+        && deletion::prepare(&cluster.backup_admin(), &now, soon())
             .await
             .is_err()
     {
@@ -82,7 +82,7 @@ async fn condemn(cluster: &Cluster, table: &Table) -> Result<(), String> {
 }
 
 pub(super) async fn create(cluster: &Cluster, image: &Arc<TableImage>) -> Result<Match, String> {
-    let (admin, old) = (cluster.admin(), &image.record);
+    let (admin, old) = (&cluster.backup_admin(), &image.record);
     let version = old.features.next_version(admin.now_millis());
     let ids: Vec<_> = (old.features.global.iter())
         .map(|_| TableId(rand::random()))

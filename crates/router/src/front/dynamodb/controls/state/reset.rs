@@ -109,7 +109,7 @@ async fn remove_jobs(cluster: &Cluster, image: &Image) -> Result<(), String> {
             .await
             .map_err(text)?;
         for router in &cluster.routers {
-            let (share, mut pauses) = (&router.database.own_admin().shared.share, pauses());
+            let (share, mut pauses) = (&router.database.own_admin().share, pauses());
             while share.jobs.lock().contains_key(&id) {
                 sleep(pauses.take()).await;
             }

@@ -1,6 +1,7 @@
-//! What all background work in one router shares.
+//! What the backups and jobs of one router share, and the handle through which they reach it.
 
 use std::collections::BTreeMap;
+use std::ops::Deref;
 use std::sync::Arc;
 
 use backup::catalogue::Catalogue;
@@ -10,41 +11,39 @@ use locks::Mutex;
 use model::{ClusterId, RoundId, TableId, TableName};
 use tokio::sync::{Notify, Semaphore};
 
-use crate::core::background::encryption::KnownKey;
-use crate::core::background::share::Share;
+use super::mark::KnownMark;
+use crate::core::admin::Admin;
 
+/// What all backups and jobs in one router share. It outlives sessions.
+///
 /// The permits bound the memory: each one stands for a few files.
-pub(crate) struct Shared {
-    pub(crate) rounds: Semaphore,
-    pub(crate) copies: Arc<Semaphore>,
-    pub(crate) loads: Semaphore,
+pub(crate) struct Backups {
+    pub(super) rounds: Semaphore,
+    pub(super) copies: Arc<Semaphore>,
+    pub(super) loads: Semaphore,
     /// For `changes`, which must not wait behind exports and imports.
-    pub(crate) leased_jobs: Semaphore,
+    pub(in crate::work) leased_jobs: Semaphore,
     /// For the lists of an archive's files that its archiver reads.
-    pub(crate) archive_lists: Listings,
+    pub(super) archive_lists: Listings,
     /// The same for clients' calls, which must not wait behind the archivers.
-    pub(crate) call_lists: Listings,
+    pub(super) call_lists: Listings,
     /// For the files of imports that have no turn yet.
-    pub(crate) import_lists: Listings,
+    pub(in crate::work) import_lists: Listings,
     /// The names of the tables in the backup store that this cluster does not have.
-    pub(crate) stored_names: Mutex<BTreeMap<TableId, TableName>>,
+    pub(super) stored_names: Mutex<BTreeMap<TableId, TableName>>,
     /// The catalogues that were read last.
-    pub(crate) catalogues: Mutex<BTreeMap<ClusterId, CachedCatalogue>>,
-    pub(crate) round_ids: RoundIds,
-    pub(crate) mark: KnownMark,
-    pub(crate) key: KnownKey,
-    pub(crate) retention_clock: backup::ClockMemory,
+    pub(super) catalogues: Mutex<BTreeMap<ClusterId, CachedCatalogue>>,
+    pub(super) round_ids: RoundIds,
+    pub(super) mark: KnownMark,
+    pub(super) retention_clock: backup::ClockMemory,
     /// Notified when an operator has advanced that clock through this router.
-    pub(crate) retention_advanced: Notify,
+    pub(super) retention_advanced: Notify,
     /// Notified when the removal of old files should not wait for its interval.
-    pub(crate) clean_up_due: Notify,
-    pub(crate) share: Share,
-    /// Why this router can't use the backup store.
-    pub(crate) store_trouble: Mutex<Option<String>>,
+    pub(super) clean_up_due: Notify,
 }
 
-impl Default for Shared {
-    fn default() -> Self {
+impl Backups {
+    pub(crate) fn new() -> Self {
         Self {
             rounds: Semaphore::new(3),
             copies: Arc::new(Semaphore::new(3)),
@@ -57,23 +56,45 @@ impl Default for Shared {
             catalogues: Mutex::default(),
             round_ids: RoundIds::new(),
             mark: KnownMark::default(),
-            key: KnownKey::default(),
             retention_clock: backup::ClockMemory::default(),
             retention_advanced: Notify::new(),
             clean_up_due: Notify::new(),
-            share: Share::default(),
-            store_trouble: Mutex::default(),
         }
     }
 }
 
+/// An [`Admin`] together with the router's [`Backups`]. All work on the backup store needs one, so
+/// its caller must have got an `Admin` from the [gate](crate::core::database::gate).
 #[derive(Clone)]
-pub(crate) struct CachedCatalogue {
+pub(crate) struct BackupAdmin {
+    admin: Arc<Admin>,
+    pub(in crate::work) backups: Arc<Backups>,
+}
+
+impl BackupAdmin {
+    pub(crate) fn new(admin: &Admin, backups: &Arc<Backups>) -> Self {
+        Self {
+            admin: Arc::new(admin.clone()),
+            backups: Arc::clone(backups),
+        }
+    }
+}
+
+impl Deref for BackupAdmin {
+    type Target = Admin;
+
+    fn deref(&self) -> &Admin {
+        &self.admin
+    }
+}
+
+#[derive(Clone)]
+pub(super) struct CachedCatalogue {
     /// The tag of its file.
-    pub(crate) tag: Bytes,
+    pub(super) tag: Bytes,
     /// The keys with which it was read.
-    pub(crate) keys: KeyFile,
-    pub(crate) found: Keyed<Arc<Catalogue>>,
+    pub(super) keys: KeyFile,
+    pub(super) found: Keyed<Arc<Catalogue>>,
 }
 
 /// Bounds how many lists of files are in memory at a time.
@@ -87,16 +108,8 @@ impl Listings {
     }
 }
 
-/// The mark of the backup store, as this router knows it. It outlives sessions.
-#[derive(Default)]
-pub(crate) struct KnownMark {
-    pub(crate) path: Mutex<Option<String>>,
-    /// Held while the record is read or written, so that an old answer never replaces a newer one.
-    pub(crate) updating: tokio::sync::Mutex<()>,
-}
-
 /// Names the rounds of this process.
-pub(crate) struct RoundIds(Mutex<RoundId>);
+pub(super) struct RoundIds(Mutex<RoundId>);
 
 impl RoundIds {
     fn new() -> Self {
@@ -106,11 +119,11 @@ impl RoundIds {
         }))
     }
 
-    pub(crate) fn is_own(&self, round: RoundId) -> bool {
+    pub(super) fn is_own(&self, round: RoundId) -> bool {
         self.0.lock().writer == round.writer
     }
 
-    pub(crate) fn next(&self, now_millis: u64) -> RoundId {
+    pub(super) fn next(&self, now_millis: u64) -> RoundId {
         let mut last = self.0.lock();
         last.number = now_millis.max(last.number + 1);
         *last

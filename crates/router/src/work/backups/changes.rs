@@ -6,18 +6,18 @@
 use futures::{StreamExt as _, stream};
 use model::{Change, Command, Operation, Read, Response, TableId, Upkeep, split};
 
-use super::Error;
-use super::shards::{self, AT_ONCE};
 use crate::core::admin::Admin;
+use crate::core::background::Error;
+use crate::core::background::shards::{self, AT_ONCE};
 use crate::core::data_nodes::unexpected_response;
 
 /// The source that has the earlier changes of this source's keys. Its number is lower.
-pub(crate) fn predecessor(source: u32) -> Option<u32> {
+pub(super) fn predecessor(source: u32) -> Option<u32> {
     split::parent(source).map(split::source)
 }
 
 /// Some changes of a source with their positions: at least one after `after`, and none after `last`.
-pub(crate) async fn read(
+pub(super) async fn read(
     admin: &Admin,
     table: TableId,
     source: u32,
@@ -35,7 +35,7 @@ pub(crate) async fn read(
 
 /// Tells sources up to which positions the consumer with this feed has their changes. A failure
 /// only delays the trimming, until the next call.
-pub(crate) async fn settle(
+pub(super) async fn settle(
     admin: &Admin,
     table: TableId,
     feed: TableId,

@@ -11,8 +11,9 @@ use model::{
 };
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::{Error, shards};
+use super::BackupAdmin;
 use crate::core::admin::Admin;
+use crate::core::background::{Error, shards};
 use crate::core::data_nodes::unexpected_response;
 
 /// What an item needs in memory besides its own bytes.
@@ -23,7 +24,7 @@ const FILL: f64 = 0.7;
 const LEAST_PARTITIONS: usize = 4;
 
 /// A page begins at this hash, or after this key.
-pub(super) type Start = (u64, Option<Key>);
+pub(crate) type Start = (u64, Option<Key>);
 
 /// Reads a table's items in pieces.
 #[derive(Clone)]
@@ -49,8 +50,8 @@ pub(crate) struct Piece {
 /// The pieces that were read together share one.
 type Permit = Option<Arc<OwnedSemaphorePermit>>;
 
-async fn permit(admin: &Admin) -> Permit {
-    let permit = Arc::clone(&admin.shared.copies).acquire_owned().await;
+async fn permit(admin: &BackupAdmin) -> Permit {
+    let permit = Arc::clone(&admin.backups.copies).acquire_owned().await;
     permit.ok().map(Arc::new)
 }
 
@@ -75,7 +76,11 @@ impl Reader {
         self.next.as_ref().map_or(u64::MAX, |it| it.0)
     }
 
-    pub(crate) async fn read(self, admin: &Admin, table: TableId) -> Result<(Piece, Self), Error> {
+    pub(crate) async fn read(
+        self,
+        admin: &BackupAdmin,
+        table: TableId,
+    ) -> Result<(Piece, Self), Error> {
         self.read_to(u64::MAX, permit(admin).await, admin, table)
             .await
     }
@@ -84,7 +89,7 @@ impl Reader {
     /// so those after a range that overflows are dropped.
     pub(crate) async fn read_several(
         mut self,
-        admin: &Admin,
+        admin: &BackupAdmin,
         table: TableId,
     ) -> Result<(Vec<Piece>, Self), Error> {
         let (timing, permit) = (&admin.options.timing.backups, permit(admin).await);
@@ -123,7 +128,7 @@ impl Reader {
         mut self,
         last: u64,
         permit: Permit,
-        admin: &Admin,
+        admin: &BackupAdmin,
         table: TableId,
     ) -> Result<(Piece, Self), Error> {
         let (mut partitions, mut previous) = (0, None);
@@ -158,7 +163,7 @@ impl Reader {
 }
 
 /// Reads one page, at most up to the hash `last`. Also returns where the next one begins.
-pub(super) async fn read_page(
+pub(crate) async fn read_page(
     admin: &Admin,
     table: TableId,
     (hash, after): Start,

@@ -6,12 +6,12 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use model::{Key, TableId};
 
-use super::Error;
-use super::reader::{Start, read_page};
 use crate::core::admin::Admin;
+use crate::core::background::Error;
+use crate::work::backups::reader::{Start, read_page};
 
 /// It holds one page. After an error, the same call can be repeated.
-pub(crate) struct Cursor<'a> {
+pub(super) struct Cursor<'a> {
     admin: &'a Admin,
     table: TableId,
     page: VecDeque<(Key, Bytes)>,
@@ -21,7 +21,7 @@ pub(crate) struct Cursor<'a> {
 
 impl<'a> Cursor<'a> {
     /// It begins after this key, or else with the first one.
-    pub(crate) fn new(admin: &'a Admin, table: TableId, after: Option<Key>) -> Self {
+    pub(super) fn new(admin: &'a Admin, table: TableId, after: Option<Key>) -> Self {
         Self {
             admin,
             table,
@@ -31,7 +31,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// The next item. `None` at the end of the table.
-    pub(crate) async fn peek(&mut self) -> Result<Option<&(Key, Bytes)>, Error> {
+    pub(super) async fn peek(&mut self) -> Result<Option<&(Key, Bytes)>, Error> {
         while self.page.is_empty()
             && let Some(start) = self.next.clone()
         {
@@ -47,12 +47,12 @@ impl<'a> Cursor<'a> {
     }
 
     /// Moves past the item that [`Self::peek`] has returned.
-    pub(crate) fn advance(&mut self) {
+    pub(super) fn advance(&mut self) {
         self.page.pop_front();
     }
 
     /// Moves on to a key, and returns its item if the table has one.
-    pub(crate) async fn seek(&mut self, wanted: &Key) -> Result<Option<Bytes>, Error> {
+    pub(super) async fn seek(&mut self, wanted: &Key) -> Result<Option<Bytes>, Error> {
         while let Some((key, item)) = self.peek().await? {
             if order(key) >= order(wanted) {
                 return Ok((key == wanted).then(|| item.clone()));

@@ -13,10 +13,10 @@ use model::{
 };
 use tokio::time::sleep;
 
-use super::Error;
-use super::backoff::DEFAULT_BACKOFF;
-use super::shards::{self, AT_ONCE};
 use crate::core::admin::Admin;
+use crate::core::background::Error;
+use crate::core::background::backoff::DEFAULT_BACKOFF;
+use crate::core::background::shards::{self, AT_ONCE};
 
 /// A command is full at this size, in bytes, while no clients are active.
 const COMMAND_BYTES: usize = 512 << 10;
