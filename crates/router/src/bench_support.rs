@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::core::data_nodes::DataNodes;
 use crate::core::data_nodes::choice::Needs;
 use crate::core::directory::{Directory, Snapshot, TableEntry, nodes_of};
-use crate::core::options::Timing;
+use crate::core::timing::Timing;
 pub use crate::work::controller::repair::sample::time_plans;
 
 pub struct Routing {

@@ -56,19 +56,22 @@ pub use self::core::access::sources::{Sources, WebPage};
 pub use self::core::access::{Access, Demands};
 pub use self::core::activity::series::TableMetrics;
 pub use self::core::activity::slow::SlowLog;
-pub use self::core::background::encryption::{BackupEncryption, BackupKeyring};
-pub use self::core::background::protection::BackupPolicy;
+pub use self::core::background::encryption::BackupEncryption;
 pub use self::core::background::report::TableBackups;
-pub use self::core::background::trigger_health::TriggerHealth;
+pub use self::core::backup_keys::BackupKeyring;
+pub use self::core::database::monitoring::Metrics;
 pub use self::core::functions::{Function, Functions};
 pub use self::core::health::Health;
-pub use self::core::metrics::{Metrics, RequestMetrics};
+pub use self::core::metrics::RequestMetrics;
 pub use self::core::options::{
-    BackupTiming, DEFAULT_REQUEST_MEMORY, DEFAULT_SPLIT_BYTES, DynamoDb, LEAST_REQUEST_MEMORY,
-    Options, StartError, Timing, TransactionTiming,
+    DEFAULT_REQUEST_MEMORY, DEFAULT_SPLIT_BYTES, DynamoDb, LEAST_REQUEST_MEMORY, Options,
+    StartError,
 };
 pub use self::core::placement;
+pub use self::core::protection::BackupPolicy;
+pub use self::core::reporter::triggers::TriggerHealth;
 pub use self::core::responses::ResponseMetrics;
+pub use self::core::timing::{BackupTiming, Timing, TransactionTiming};
 pub use self::front::dynamodb::controls::{ControlSettings, Controls, RoughEffects};
 pub use self::front::dynamodb::grpc_port::GRPC_PORT_HEADER;
 pub use self::front::grpc::in_process::{Channel, InProcess};

@@ -33,11 +33,10 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 use watchdog::tasks::{restarting, spawn_owned};
 
-use crate::core::access::{last_used, revoked};
-use crate::core::background::backoff::jittered;
 use crate::core::background::report::follow;
 use crate::core::background::share;
-use crate::core::cluster::zookeeper;
+use crate::core::backoff::jittered;
+use crate::core::cluster::{last_used, revoked, zookeeper};
 use crate::core::database::Database;
 use crate::core::directory::sync::DirectorySync;
 use crate::core::health;

@@ -17,8 +17,9 @@ use watchdog::tasks::spawn_loop;
 
 use crate::core::access::keyring::Keyring;
 use crate::core::database::Database;
+use crate::core::database::monitoring::Metrics;
 use crate::core::health::{self, Health};
-use crate::core::metrics::{Metrics, RequestMetrics};
+use crate::core::metrics::RequestMetrics;
 use crate::core::options::{DynamoDb, Options, StartError};
 use crate::front::dynamodb;
 use crate::front::dynamodb::controls::Controls;
@@ -144,11 +145,7 @@ async fn listen(
             let serving = serve_dynamodb(service, options, dynamodb_listeners, open, stop);
             vital("the server for DynamoDB's protocol").spawn(serving)
         });
-    let checked = Arc::clone(&database);
-    let health = spawn_loop("the router's health checks", move || {
-        let health = server::report_health(reporter.clone(), checked.health.subscribe());
-        join(health, crate::core::serving::run(Arc::clone(&checked)))
-    });
+    let health = start_health_checks(Arc::clone(&database), reporter);
     let record = first_record(&database.options, &advertised, dynamodb_address);
     let session = registration::run(
         Arc::clone(&database),
@@ -175,6 +172,14 @@ async fn listen(
         open_dynamodb,
         stop_server,
         stop_session,
+    })
+}
+
+fn start_health_checks(database: Arc<Database>, reporter: HealthReporter) -> JoinHandle<((), ())> {
+    spawn_loop("the router's health checks", move || {
+        let health = server::report_health(reporter.clone(), database.health.subscribe());
+        let database = Arc::clone(&database);
+        join(health, async move { database.reach.run().await })
     })
 }
 

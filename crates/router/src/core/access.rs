@@ -1,16 +1,14 @@
 //! Who may use a router.
 //!
-//! A front end finds out which access key a request has, and begins a [`Visit`] for it. The
-//! database's [gate](crate::core::database::gate) checks the key's rights when an operation opens a table.
+//! A front end finds out which access key a request has, and begins a
+//! [visit](crate::core::visit) for it. The database's [gate](crate::core::database::gate) checks the
+//! key's rights when an operation opens a table.
 //!
 //! | part | does |
 //! |---|---|
 //! | [`keyring`] | holds the access keys, which can change while the router runs |
 //! | [`issuers`] | holds the public keys of the issuers of web tokens |
-//! | [`last_used`] | records when each key was last used |
-//! | [`revoked`] | shares the keys that are revoked for good |
 //! | [`limits`] | limits the rate of a key |
-//! | [`visit`] | holds the key of one operation, and what the audit log says about it |
 //! | [`audit`] | writes the audit log |
 //! | [`sources`] | keeps foreign web pages from a server without keys |
 //! | [`insecure`] | counts the clients that only `--insecure-listen` lets in |
@@ -20,19 +18,14 @@ pub(crate) mod clearance;
 pub(crate) mod insecure;
 pub(crate) mod issuers;
 pub(crate) mod keyring;
-pub(crate) mod last_used;
 pub(crate) mod limits;
-pub(crate) mod revoked;
 pub(crate) mod sources;
-pub(crate) mod visit;
 
 use std::sync::Arc;
 
 use self::audit::AuditLog;
 use self::issuers::Fetcher;
 use self::keyring::Keyring;
-#[cfg(doc)]
-use self::visit::Visit;
 
 /// The error for a request in plaintext.
 pub(crate) const USE_TLS: &str = "this port needs TLS: use an address that begins with https://, \

@@ -8,13 +8,13 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use crate::core::background::encryption::KnownKey;
-use crate::core::background::reporter::Reports;
-use crate::core::background::share::Share;
+use crate::core::backup_keys::KnownKey;
 use crate::core::data_nodes::DataNodes;
 use crate::core::directory::Directory;
+use crate::core::division::Share;
 use crate::core::functions::Function;
 use crate::core::options::Options;
+use crate::core::reporter::Reports;
 use crate::core::session::Sessions;
 
 #[derive(Clone)]

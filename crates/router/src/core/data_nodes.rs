@@ -3,7 +3,7 @@
 //! [`policy`] decides, as a pure state machine: its inputs are outcomes and the time, its output is
 //! the next step. [`run`] executes the steps through the [connection pool](ConnectionPool).
 //! [`first`] makes the first attempt, for several operations at once. [`choice`] orders the replicas.
-//! [`leaders`] remembers the last known leader of each shard. [`changes`] learns which shards have
+//! [`Leaders`] remembers the last known leader of each shard. [`changes`] learns which shards have
 //! new changes. [`ask`] gets the nodes' descriptions of their replicas.
 //!
 //! Two questions determine this code: **may the router send this operation again, and what may it
@@ -32,11 +32,12 @@ pub(crate) mod choice;
 pub(crate) mod describe;
 mod detour;
 pub(crate) mod first;
-pub(crate) mod leaders;
 pub(crate) mod policy;
 mod repeats;
 pub(crate) mod replicas;
 pub(crate) mod run;
+#[cfg(test)]
+pub(crate) mod testing;
 mod timeouts;
 pub(crate) mod written;
 
@@ -47,9 +48,9 @@ use model::{NodeId, ShardId};
 use rpc::ConnectionPool;
 use tokio::time::Instant;
 
-use crate::core::options::Timing;
+use crate::core::leaders::Leaders;
 use crate::core::recent::Recent;
-use leaders::Leaders;
+use crate::core::timing::Timing;
 
 /// Sends operations to data nodes.
 #[derive(Debug)]

@@ -9,6 +9,7 @@
 //! | [`gate`] | checks the caller's rights, and opens tables |
 //! | [`items`](self::items) | reads and writes items, alone or in transactions |
 //! | [`judge`] | asks the policies of a caller that has some |
+//! | [`monitoring`] | counts responses, and collects the metrics |
 //! | [`pages`] | reads pages of tables and indexes |
 //! | [`rounds`] | reads the items of a batch until its response is full |
 //! | [`route`] | sends an operation to its shard |
@@ -27,6 +28,7 @@ pub(crate) mod call;
 pub(crate) mod gate;
 mod items;
 mod judge;
+pub(crate) mod monitoring;
 mod pages;
 mod proofs;
 mod rounds;
@@ -42,7 +44,7 @@ use ::dynamodb::access::Right;
 use api::Error;
 use environment::Memory;
 use locks::watch;
-use model::{Table, TableState};
+use model::Table;
 use rpc::ConnectionPool;
 
 use self::call::Call;
@@ -53,13 +55,13 @@ pub(crate) use self::streams::image_bytes;
 use crate::core::access::insecure::Insecure;
 use crate::core::activity::Activity;
 use crate::core::admin::Admin;
-use crate::core::background::{encryption, report, share, trigger_health};
+use crate::core::background::share;
 use crate::core::cluster::status::{self, Status};
 use crate::core::cluster::survey::Surveys;
 use crate::core::data_nodes::DataNodes;
 use crate::core::directory::Directory;
 use crate::core::health::Health;
-use crate::core::metrics::{Metrics, Requests};
+use crate::core::metrics::Requests;
 use crate::core::options::Options;
 use crate::core::own_writes::OwnWrites;
 use crate::core::responses::Responses;
@@ -127,6 +129,11 @@ impl Database {
             },
             surveys: Surveys::default(),
             activity: Activity::new(Arc::clone(&directory)),
+            reach: serving::Reach::new(
+                Arc::clone(&directory),
+                Arc::clone(&data_nodes),
+                &options.timing,
+            ),
             own_writes,
             directory,
             data_nodes,
@@ -136,7 +143,6 @@ impl Database {
             requests: Requests::default(),
             responses: Responses::default(),
             insecure: Insecure::default(),
-            reach: serving::Reach::new(),
             indexes_lag: AtomicBool::new(false),
             no_dynamodb,
             request_ids: RequestIds::new(clock),
@@ -150,42 +156,7 @@ impl Database {
     }
 
     pub(crate) fn is_cut_off(&self) -> bool {
-        serving::is_cut_off(self)
-    }
-
-    pub(crate) fn metrics(&self) -> Metrics {
-        let snapshot = self.directory.snapshot();
-        let tables = snapshot.tables().map(|entry| &entry.value);
-        let available = tables.filter(|table| table.state == TableState::Available);
-        let shards: Vec<_> = available.flat_map(|table| &table.shards).collect();
-        let (splitting_shards, oversized_shards) = {
-            let splits = self.admin.reports.splits.lock();
-            (splits.splitting, splits.oversized.len())
-        };
-        let keyring = self.options.access.keyring.as_ref();
-        let is_ready = self.health.borrow().ready;
-        Metrics {
-            is_serving: is_ready && !self.is_cut_off(),
-            keys_differ: self.admin.share.roster().has_different_keys(),
-            revoked_keys_in_file: keyring.map_or(0, |it| it.current().refused.len()),
-            splitting_shards,
-            oversized_shards,
-            requests: self.requests.show(),
-            responses: self.responses.show(),
-            tables: self.activity.metrics(),
-            scheduler: self.options.environment.scheduler.counts(),
-            in_flight: self.data_nodes.pool.operations(),
-            request_bytes: self.memory.used(),
-            shards: shards.len(),
-            replicas: shards.iter().map(|shard| shard.nodes.len()).sum(),
-            moving_shards: shards.iter().filter(|s| s.incoming.is_some()).count(),
-            backups: report::tables(&self.admin),
-            triggers: trigger_health::all(&self.admin),
-            unreachable_nodes: self.data_nodes.silent(snapshot.members.keys()),
-            down_zookeeper_servers: self.zookeeper_troubles().count(),
-            backup_encryption: encryption::describe(&self.admin),
-            has_backup_store_trouble: self.backup_store_trouble().is_some(),
-        }
+        self.reach.is_cut_off()
     }
 
     /// Problems to report even though the router may serve.

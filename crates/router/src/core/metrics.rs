@@ -9,57 +9,6 @@ use api::Reason;
 use model::{Action, Scan};
 use tokio::time::Instant;
 
-use crate::core::activity::series::TableMetrics;
-use crate::core::background::encryption::BackupEncryption;
-use crate::core::background::report::TableBackups;
-use crate::core::background::trigger_health::TriggerHealth;
-use crate::core::responses::ResponseMetrics;
-
-/// What a router reports for monitoring.
-#[derive(Debug, Clone)]
-pub struct Metrics {
-    /// The requests since the start, by operation.
-    pub requests: Vec<RequestMetrics>,
-    /// The responses since the start.
-    pub responses: Vec<ResponseMetrics>,
-    /// The requests by table.
-    pub tables: Vec<TableMetrics>,
-    /// The queues in which requests wait for their turn.
-    pub scheduler: environment::Counts,
-    /// Operations that wait for data nodes' answers.
-    pub in_flight: usize,
-    /// Memory of requests and responses in bytes.
-    pub request_bytes: usize,
-    /// Shards of all available tables.
-    pub shards: usize,
-    /// Replicas that these shards should have.
-    pub replicas: usize,
-    /// Shards that are getting a new replica.
-    pub moving_shards: usize,
-    /// Shards that are splitting. 0 unless this router is the controller.
-    pub splitting_shards: usize,
-    /// Shards that are too large and can't split. 0 unless this router is the controller.
-    pub oversized_shards: usize,
-    /// Data nodes that don't answer this router.
-    pub unreachable_nodes: usize,
-    /// Servers of ZooKeeper that don't serve this router.
-    pub down_zookeeper_servers: usize,
-    /// This router can't use the cluster's backup store.
-    pub has_backup_store_trouble: bool,
-    /// Whether backups are encrypted.
-    pub backup_encryption: BackupEncryption,
-    /// The router is ready, and reaches a majority for at least half of the shards.
-    pub is_serving: bool,
-    /// Some routers have other access keys or policies than others.
-    pub keys_differ: bool,
-    /// The keys in this router's file that the cluster has revoked.
-    pub revoked_keys_in_file: usize,
-    /// The tables that have an archive or are loading.
-    pub backups: Vec<TableBackups>,
-    /// All triggers of the cluster.
-    pub triggers: Vec<TriggerHealth>,
-}
-
 /// The requests for one operation.
 #[derive(Debug, Clone)]
 pub struct RequestMetrics {

@@ -33,6 +33,8 @@
 
 mod cluster;
 pub(crate) mod home;
+#[cfg(test)]
+mod testing;
 
 pub(crate) use self::cluster::{Cluster, after_move, too_many_away};
 

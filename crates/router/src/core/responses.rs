@@ -2,20 +2,16 @@
 //!
 //! A request can end early at many places: its signature, its JSON or its table may be wrong. None
 //! of them counts. Each front end has one place that all its responses pass, and calls
-//! [`Database::count_response`] there.
+//! [`Database::count_response`](crate::core::database::Database::count_response) there.
 //!
 //! The [metrics of requests](super::metrics) count finer steps, such as each item of a batch. A step
-//! that fails says so in its request's [`Visit`]. If no step has, a failed request counts there as
-//! `refused`.
+//! that fails says so in its request's [visit](super::visit). If no step has, a failed request counts
+//! there as `refused`.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use api::Reason;
-
-use crate::core::access::visit::Visit;
-use crate::core::database::Database;
-use crate::core::metrics::Kind;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Protocol {
@@ -109,14 +105,6 @@ impl From<&api::Error> for Failed {
     }
 }
 
-impl Failed {
-    /// For a request that has got as far as a visit.
-    pub(crate) fn during(self, visit: &Visit) -> Self {
-        let steps = visit.failed_steps.lock().clone();
-        Self { steps, ..self }
-    }
-}
-
 /// The number of responses with one protocol and outcome.
 #[derive(Debug, Clone, Copy)]
 pub struct ResponseMetrics {
@@ -135,6 +123,12 @@ const OK: usize = Cause::NAMES.len();
 pub(crate) struct Responses([[AtomicU64; OK + 1]; Protocol::NAMES.len()]);
 
 impl Responses {
+    /// `cause` is `None` for a success.
+    pub(super) fn count(&self, protocol: Protocol, cause: Option<Cause>) {
+        let outcome = cause.map_or(OK, |it| it as usize);
+        self.0[protocol as usize][outcome].fetch_add(1, Ordering::Relaxed);
+    }
+
     pub(crate) fn show(&self) -> Vec<ResponseMetrics> {
         let mut shown = Vec::new();
         for (protocol, counts) in Protocol::NAMES.into_iter().zip(&self.0) {
@@ -150,29 +144,6 @@ impl Responses {
             );
         }
         shown
-    }
-}
-
-impl Database {
-    /// `failed` is `None` for a success.
-    pub(crate) fn count_response(&self, protocol: Protocol, failed: Option<&Failed>) {
-        let outcome = failed.map_or(OK, |it| it.cause as usize);
-        self.responses.0[protocol as usize][outcome].fetch_add(1, Ordering::Relaxed);
-        let Some(failed) = failed else {
-            return;
-        };
-        if !failed.steps.any {
-            self.requests.begin(Kind::Refused).end(Some(failed.reason));
-        }
-        for table in &failed.steps.tables {
-            self.activity.count_error(table, failed.cause);
-        }
-    }
-
-    /// Counts a step that was not executed. The rest of a batch may still succeed.
-    pub(crate) fn count_refusal(&self, visit: &Visit, table: Option<&str>, reason: Reason) {
-        self.requests.begin(Kind::Refused).end(Some(reason));
-        visit.note_failed_step(table);
     }
 }
 

@@ -14,8 +14,9 @@ use locks::Mutex;
 use model::{CollectTree as _, NodeId};
 use tokio::time::{Instant, sleep};
 
-use crate::core::database::Database;
-use crate::core::directory::Snapshot;
+use crate::core::data_nodes::DataNodes;
+use crate::core::directory::{Directory, Snapshot};
+use crate::core::timing::Timing;
 
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 const OLD_AFTER: Duration = Duration::from_secs(2);
@@ -23,8 +24,12 @@ const CUT_OFF_AFTER: Duration = Duration::from_secs(3);
 
 pub(crate) const CUT_OFF: &str = "this router reaches no majority for most shards";
 
-/// The result of the last check.
+/// Makes the checks, and keeps the result of the last one.
 pub(crate) struct Reach {
+    directory: Arc<Directory>,
+    data_nodes: Arc<DataNodes>,
+    /// A node that is silent for longer counts as missing.
+    patience: Duration,
     is_cut_off: AtomicBool,
     checked: Mutex<Instant>,
     /// When a check has last found that enough nodes answer.
@@ -32,8 +37,15 @@ pub(crate) struct Reach {
 }
 
 impl Reach {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(
+        directory: Arc<Directory>,
+        data_nodes: Arc<DataNodes>,
+        timing: &Timing,
+    ) -> Self {
         Self {
+            directory,
+            data_nodes,
+            patience: timing.connections.patience,
             is_cut_off: AtomicBool::new(false),
             checked: Mutex::new(Instant::now()),
             answered: Mutex::new(Instant::now()),
@@ -44,44 +56,43 @@ impl Reach {
     pub(crate) fn was_cut_off(&self) -> bool {
         self.is_cut_off.load(Ordering::Relaxed)
     }
-}
 
-/// Runs until it is dropped.
-pub(crate) async fn run(database: Arc<Database>) {
-    loop {
-        sleep(CHECK_EVERY).await;
-        check(&database);
+    /// Runs until it is dropped.
+    pub(crate) async fn run(&self) {
+        loop {
+            sleep(CHECK_EVERY).await;
+            self.check();
+        }
     }
-}
 
-pub(super) fn is_cut_off(database: &Database) -> bool {
-    let checked = *database.reach.checked.lock();
-    if checked.elapsed() >= OLD_AFTER {
-        check(database);
+    pub(super) fn is_cut_off(&self) -> bool {
+        let checked = *self.checked.lock();
+        if checked.elapsed() >= OLD_AFTER {
+            self.check();
+        }
+        self.was_cut_off()
     }
-    database.reach.was_cut_off()
-}
 
-fn check(database: &Database) {
-    let reach = &database.reach;
-    let snapshot = database.directory.snapshot();
-    let is_lost = |patience| {
-        let members = snapshot.members.keys().copied();
-        let missing = members.filter(|it| database.data_nodes.pool.is_suspect(*it, patience));
-        lacks_most_shards(&snapshot, &missing.collect_tree())
-    };
-    // A silent connection takes seconds to fail, so the time counts from the last answer.
-    if !is_lost(database.options.timing.connections.patience) {
-        *reach.answered.lock() = Instant::now();
-    }
-    let answered = *reach.answered.lock();
-    let is_cut_off = answered.elapsed() >= CUT_OFF_AFTER && is_lost(Duration::MAX);
-    let was_cut_off = reach.is_cut_off.swap(is_cut_off, Ordering::Relaxed);
-    *reach.checked.lock() = Instant::now();
-    match (was_cut_off, is_cut_off) {
-        (false, true) => tracing::warn!("{CUT_OFF}: /health/serving fails"),
-        (true, false) => tracing::info!("/health/serving passes again"),
-        _ => {}
+    fn check(&self) {
+        let snapshot = self.directory.snapshot();
+        let is_lost = |patience| {
+            let members = snapshot.members.keys().copied();
+            let missing = members.filter(|it| self.data_nodes.pool.is_suspect(*it, patience));
+            lacks_most_shards(&snapshot, &missing.collect_tree())
+        };
+        // A silent connection takes seconds to fail, so the time counts from the last answer.
+        if !is_lost(self.patience) {
+            *self.answered.lock() = Instant::now();
+        }
+        let answered = *self.answered.lock();
+        let is_cut_off = answered.elapsed() >= CUT_OFF_AFTER && is_lost(Duration::MAX);
+        let was_cut_off = self.is_cut_off.swap(is_cut_off, Ordering::Relaxed);
+        *self.checked.lock() = Instant::now();
+        match (was_cut_off, is_cut_off) {
+            (false, true) => tracing::warn!("{CUT_OFF}: /health/serving fails"),
+            (true, false) => tracing::info!("/health/serving passes again"),
+            _ => {}
+        }
     }
 }
 

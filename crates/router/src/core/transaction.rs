@@ -65,9 +65,10 @@ use txn::Clock;
 
 use crate::core::data_nodes::DataNodes;
 use crate::core::directory::Directory;
-use crate::core::options::{Options, Timing};
+use crate::core::options::Options;
 use crate::core::own_writes::OwnWrites;
 use crate::core::session::Sessions;
+use crate::core::timing::Timing;
 use counters::Counters;
 use stuck::Stuck;
 use tokens::{RecentTokens, recent_tokens};

@@ -41,10 +41,10 @@ use tokio::time::Instant;
 
 use crate::core::access::audit::Outcome;
 use crate::core::access::keyring::Grant;
-use crate::core::access::visit::{Operation, Visit};
 use crate::core::database::Database;
 use crate::core::database::call::{Call, Caller};
 use crate::core::responses::Failed;
+use crate::core::visit::{Operation, Visit};
 use crate::work::backups::Backups;
 use crate::work::triggers::Triggers;
 use controls::Controls;
@@ -243,7 +243,7 @@ pub(crate) fn failed(
     operation: OperationName,
     visit: &Visit,
 ) -> Failed {
-    let mut failed = Failed::from(&failure.error).during(visit);
+    let mut failed = visit.with_failed_steps(Failed::from(&failure.error));
     if let Some(cause) = &failure.cause {
         failed.reason = cause.reason;
     }

@@ -14,7 +14,7 @@
 //! | [`deletion`] | keeps `DeleteTable` from losing what a backup should hold | the same, then the table's router |
 //! | [`round`] | moves the shards' new changes to the store | any router |
 //! | [`fork`] | notices the files of a copy of the cluster, and leaves their folder | any router |
-//! | [`archiver`] | runs the rounds and the [copies](copy) of one archive | the [table's router](crate::core::background::roster) |
+//! | [`archiver`] | runs the rounds and the [copies](copy) of one archive | the [table's router](crate::core::division::roster) |
 //! | [`load`] | fills a restored table | the table's router |
 //! | [`clean_up`] | removes old files and expired backups | the table's router |
 //! | [`retention`] | runs the clock by which those expire | every router |

@@ -1,7 +1,7 @@
 //! Exports to a bucket, and imports from one.
 //!
 //! The router that gets the call only [records](record) a job in ZooKeeper. Its
-//! [owner](crate::core::background::roster) does the work, and any router with the bucket can continue it.
+//! [owner](crate::core::division::roster) does the work, and any router with the bucket can continue it.
 //! Two may work at once: both write the same bytes, and the shards skip items that they have had.
 //!
 //! | part | does |
@@ -33,10 +33,11 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tracing::info;
 
 use crate::core::admin::Admin;
-use crate::core::background::reporter::Reporter;
 use crate::core::background::shards::soon;
-use crate::core::background::share::{self, Begun};
+use crate::core::background::share;
 use crate::core::directory::TableEntry;
+use crate::core::division::Begun;
+use crate::core::reporter::Reporter;
 use crate::core::tables::create::NewTable;
 use crate::work::backups::{self, BackupAdmin, restore};
 

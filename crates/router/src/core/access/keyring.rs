@@ -30,12 +30,12 @@ const OWN_ID: &str = "own process";
 /// working on open connections and streams too.
 pub struct Keyring {
     keys: ArcSwap<Keys>,
-    /// The fingerprints of the [revoked](super::revoked) keys. Locked while `keys` is replaced.
+    /// The fingerprints of the [revoked](crate::core::cluster::revoked) keys. Locked while `keys` is replaced.
     revoked: Mutex<BTreeSet<String>>,
     own_secret: String,
     last_used: Mutex<KeysUsedRecord>,
     /// Notified when [`last_used`](Self::last_used()) has news.
-    pub(super) used: Notify,
+    pub(in crate::core) used: Notify,
 }
 
 /// One version of the file of access keys.
@@ -235,7 +235,7 @@ impl Keyring {
     }
 
     /// Refuses the keys with these fingerprints from now on, in every version of the file.
-    pub(super) fn revoke(&self, fingerprints: impl IntoIterator<Item = String>) {
+    pub(in crate::core) fn revoke(&self, fingerprints: impl IntoIterator<Item = String>) {
         let mut revoked = self.revoked.lock();
         revoked.extend(fingerprints);
         let is_revoked = |it: &AccessKey| revoked.contains(&it.fingerprint());
@@ -335,12 +335,12 @@ impl Keyring {
         Arc::clone(grant)
     }
 
-    pub(super) fn ids(&self) -> BTreeSet<String> {
+    pub(in crate::core) fn ids(&self) -> BTreeSet<String> {
         self.keys.load().grants.keys().cloned().collect_tree()
     }
 
     /// When keys were last used in this process. Uses since the previous call get the time `now`.
-    pub(super) fn last_used(&self, now_millis: u64) -> KeysUsedRecord {
+    pub(in crate::core) fn last_used(&self, now_millis: u64) -> KeysUsedRecord {
         let (keys, mut record) = (self.keys.load(), self.last_used.lock());
         let grants = keys.grants.iter();
         let used = grants.filter(|(_, grant)| grant.was_used.swap(false, Ordering::Relaxed));

@@ -16,11 +16,11 @@ use model::{CollectTree as _, Table, TableId, TableName};
 use tokio::time::sleep;
 use tracing::debug;
 
-use super::protection::{BackupPolicy, is_covered};
-use super::reporter::MAX_TROUBLES;
 use super::shards::has_shards;
 use super::share;
 use crate::core::admin::Admin;
+use crate::core::protection::{BackupPolicy, is_covered};
+use crate::core::reporter::MAX_TROUBLES;
 use crate::core::session::Session;
 
 /// The record has this many times, first the newest of histories. The other tables count as late.
@@ -90,7 +90,7 @@ pub(crate) fn tables(admin: &Admin) -> Vec<TableBackups> {
                 .map(|it| now_millis.saturating_sub(restorable_millis.unwrap_or(it.id))),
             running: backups.on_demand().count(),
             is_loading: backups.loading.is_some(),
-            router: admin.share.router_of(table).unwrap_or_default(),
+            router: share::router_of(admin, table).unwrap_or_default(),
             is_unprotected: lack.is_some(),
             trouble: lack
                 .into_iter()

@@ -1,28 +1,22 @@
-//! This router's share of the background work: what it offers, and its copy of the [`Roster`].
+//! This router's share of the background work: what it offers, and what the [`Roster`] gives it.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use ::triggers::{Destination, Settings};
 use coordination::records::{RouterOffer, RouterRecord};
 use coordination::tree::Node;
 use coordination::{Coordination, Watch, registry};
-use locks::{Mutex, watch};
-use model::job::{Job, JobId};
+use model::job::Job;
 use model::{CollectTree as _, LoadFrom, RouterId, Table, TableId};
-use tokio::sync::Notify;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use tracing::debug;
 
-use super::backoff::DEFAULT_BACKOFF;
 use super::encryption;
-use super::key_record::Holder;
-use super::protection::BackupPolicy;
-use super::roster::{Demand, Roster};
-use super::store_writes::StoreWrites;
 use crate::core::admin::Admin;
+use crate::core::backoff::DEFAULT_BACKOFF;
+use crate::core::backup_keys::key_record::Holder;
+use crate::core::division::roster::{Demand, Roster};
+use crate::core::protection::BackupPolicy;
 
 /// The ability of a router that has any backup store.
 const STORE: &str = "backup store";
@@ -33,124 +27,11 @@ const CHECKED_STORE: &str = "checked backup store";
 const POLICY: &str = "scheduled backups";
 /// The ability of a router that has an address for every name of a function.
 const ALL_FUNCTIONS: &str = "all functions";
-/// A router announces this many keys of begun work, so that its record stays small.
-const MAX_BEGUN: usize = 1000;
 /// For this many rounds of an idle archive, a router keeps begun work that only others can do.
 const PATIENT_ROUNDS: u32 = 5;
 /// The same while its trial writes fail. The other routers make theirs meanwhile, so a fault that
 /// all share restarts no copy.
 const UNWRITABLE_ROUNDS: f64 = 0.5;
-
-#[derive(Default)]
-pub(crate) struct Share {
-    roster: watch::Sender<Arc<Roster>>,
-    /// The exports and imports that run on any router, with their titles.
-    pub(crate) jobs: Mutex<BTreeMap<JobId, (String, Demand)>>,
-    /// Notified when this router's abilities change.
-    pub(crate) abilities_changed: Notify,
-    is_store_checked: AtomicBool,
-    pub(crate) store_writes: Mutex<StoreWrites>,
-    /// Notified when a trial write may be needed.
-    pub(crate) writes_doubted: Notify,
-    hold: Mutex<Hold>,
-    /// The number of [`Begun`] for each key, and whether its work needs the store.
-    begun: Mutex<BTreeMap<(u64, bool), usize>>,
-}
-
-/// Decides whether a router keeps its begun work while its store fails.
-#[derive(Default)]
-struct Hold {
-    /// A store that has never worked has nothing that is worth the wait.
-    has_worked: bool,
-    /// Since when the store has worked only for other routers.
-    alone_since: Option<Instant>,
-}
-
-impl Hold {
-    fn keeps(&mut self, works: bool, works_for_any: bool, now: Instant, limit: Duration) -> bool {
-        self.has_worked |= works;
-        if works || !works_for_any {
-            self.alone_since = None;
-            return true;
-        }
-        self.has_worked && now - *self.alone_since.get_or_insert(now) < limit
-    }
-}
-
-/// While it lives, a new router does not take the work with its key. Otherwise one that keeps
-/// restarting would let no long copy end.
-pub(crate) struct Begun<'a> {
-    share: &'a Share,
-    key: (u64, bool),
-}
-
-impl Share {
-    /// A snapshot, not a guard: a thread that borrows twice deadlocks if a change comes in between.
-    pub(crate) fn roster(&self) -> Arc<Roster> {
-        Arc::clone(&self.roster.borrow())
-    }
-
-    /// Signals changes. Its value is opaque: read the roster with [`Self::roster`].
-    pub(crate) fn roster_changes(&self) -> watch::Receiver<impl Send + Sync + use<>> {
-        self.roster.subscribe()
-    }
-
-    fn set_roster(&self, roster: Roster) {
-        let roster = Arc::new(roster);
-        self.roster
-            .send_if_modified(|known| std::mem::replace(known, roster) != *known);
-    }
-
-    pub(crate) fn set_store_checked(&self, is_checked: bool) {
-        if self.is_store_checked.swap(is_checked, Ordering::Relaxed) != is_checked {
-            self.abilities_changed.notify_one();
-        }
-    }
-
-    pub(crate) fn doubt_writes(&self) {
-        self.store_writes.lock().doubt(Instant::now());
-        self.writes_doubted.notify_one();
-    }
-
-    pub(crate) fn begin(&self, demand: &Demand) -> Begun<'_> {
-        let key = (demand.key, demand.proof.is_some());
-        *self.begun.lock().entry(key).or_default() += 1;
-        Begun { share: self, key }
-    }
-
-    /// The address of the router that has a table's archives, its restore or its import.
-    pub(super) fn router_of(&self, table: &Table) -> Option<String> {
-        let demand = match table.features.backups.loading.as_ref().map(|it| &it.from) {
-            Some(LoadFrom::Import(job)) => self.jobs.lock().get(&job.parse().ok()?)?.1.clone(),
-            _ => of_table(table.id),
-        };
-        self.address_of_owner(&demand)
-    }
-
-    fn address_of_owner(&self, demand: &Demand) -> Option<String> {
-        let roster = self.roster();
-        roster.address(roster.owner(demand)?).map(str::to_owned)
-    }
-
-    /// Says where jobs run, and which routers disagree about a bucket.
-    pub(super) fn notices(&self) -> Vec<String> {
-        let mut notices = self.roster().disagreements();
-        for (title, demand) in self.jobs.lock().values() {
-            let address = self.address_of_owner(demand);
-            notices.extend(address.map(|it| format!("{title} runs on router {it}.")));
-        }
-        notices
-    }
-}
-
-impl Drop for Begun<'_> {
-    fn drop(&mut self) {
-        let mut begun = self.share.begun.lock();
-        if let Some(count) = begun.remove(&self.key).filter(|it| *it > 1) {
-            begun.insert(self.key, count - 1);
-        }
-    }
-}
 
 /// The demand of a table's archives, of its restore, and of the removal of its old files.
 pub(crate) fn of_table(table: TableId) -> Demand {
@@ -159,6 +40,16 @@ pub(crate) fn of_table(table: TableId) -> Demand {
         needs: vec![STORE.to_owned()],
         proof: Some(CHECKED_STORE),
     }
+}
+
+/// The address of the router that has a table's archives, its restore or its import.
+pub(super) fn router_of(admin: &Admin, table: &Table) -> Option<String> {
+    let share = &admin.share;
+    let demand = match table.features.backups.loading.as_ref().map(|it| &it.from) {
+        Some(LoadFrom::Import(job)) => share.jobs.lock().get(&job.parse().ok()?)?.1.clone(),
+        _ => of_table(table.id),
+    };
+    share.address_of_owner(&demand)
 }
 
 /// One router runs the schedule, because a backup covers all tables.
@@ -279,7 +170,7 @@ pub(crate) fn offer(admin: &Admin) -> RouterOffer {
     }
     let can_write = share.store_writes.lock().fault().is_none();
     let has_key = encryption::missing_key(admin).is_none();
-    let works = has_key && can_write && share.is_store_checked.load(Ordering::Relaxed);
+    let works = has_key && can_write && share.is_store_checked();
     if works {
         abilities.insert(CHECKED_STORE.to_owned(), String::new());
     }
@@ -291,11 +182,8 @@ pub(crate) fn offer(admin: &Admin) -> RouterOffer {
     } else {
         round * PATIENT_ROUNDS
     };
-    let now = Instant::now();
-    let keeps = share.hold.lock().keeps(works, works_for_any, now, limit) && has_key;
-    let all = share.begun.lock();
-    let kept = all.keys().filter(|(_, needs_store)| keeps || !needs_store);
-    let begun = kept.map(|(key, _)| *key).take(MAX_BEGUN).collect_tree();
+    let keeps = share.keeps_begun(works, works_for_any, limit) && has_key;
+    let begun = share.begun_keys(keeps);
     let backup_keys = options.backup_keys.get().ids();
     RouterOffer {
         abilities,
@@ -405,26 +293,6 @@ mod tests {
                 ..BackupPolicy::default()
             });
             assert_eq!(longest_keep(policies), expected, "{keeps:?}");
-        }
-    }
-
-    #[test]
-    fn begun_work_is_given_up_only_after_the_store_has_long_worked_for_others_alone() {
-        let (mut hold, start, limit) = (Hold::default(), Instant::now(), Duration::from_mins(5));
-        for (minute, works, works_for_any, expected) in [
-            (0, false, true, false),
-            (1, true, true, true),
-            (2, false, true, true),
-            (3, false, false, true),
-            (60, false, true, true),
-            (64, false, true, true),
-            (65, false, true, false),
-            (66, true, true, true),
-            (67, false, true, true),
-        ] {
-            let now = start + Duration::from_mins(minute);
-            let keeps = hold.keeps(works, works_for_any, now, limit);
-            assert_eq!(keeps, expected, "{minute}");
         }
     }
 }

@@ -68,7 +68,7 @@ fn addresses(nodes: &[&MemberRecord]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::tables::split::testing::World;
+    use crate::core::data_nodes::testing::World;
 
     #[test]
     fn a_link_is_named_once_if_both_of_its_ends_report_it() {

@@ -205,7 +205,7 @@ fn problem(replicas: &[Option<&ReplicaStatus>]) -> Option<(Reason, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::tables::split::testing::World;
+    use crate::core::data_nodes::testing::World;
 
     #[test]
     fn an_unbuilt_child_is_behind_and_also_missing_unless_its_node_builds_it() {

@@ -59,7 +59,7 @@ mod tests {
     use model::ShardId;
 
     use super::*;
-    use crate::core::tables::split::testing::World;
+    use crate::core::data_nodes::testing::World;
 
     #[test]
     fn a_reason_stands_once_and_only_for_shards_that_still_wait() {

@@ -14,6 +14,7 @@ use model::{ClusterId, CollectTree as _, Level, NodeId, RouterId, Table, TableNa
 use tokio::time::{Instant, timeout_at};
 
 use super::disks;
+use super::last_used;
 use super::links;
 use super::list_nodes::NodeReport;
 use super::maintenance;
@@ -24,15 +25,15 @@ use super::splits::{self, SplitCounts};
 use super::survey::{Survey, Surveys};
 use super::upgrade;
 use super::zones::{self, Home};
-use crate::core::access::last_used;
 use crate::core::admin::Admin;
 use crate::core::background::encryption::{self, BackupEncryption};
 use crate::core::background::report::{self, TableBackups};
 use crate::core::background::share::{self, read_controller};
-use crate::core::background::trigger_health::{self, TriggerHealth};
+use crate::core::background::trigger_health;
 use crate::core::data_nodes::describe::Answers;
 use crate::core::directory::{Snapshot, nodes_of, read, unavailable};
 use crate::core::placement::{Cluster, too_many_away};
+use crate::core::reporter::triggers::TriggerHealth;
 use crate::core::session::Session;
 use crate::core::tables::held_names;
 use crate::core::tables::quarantined::{by_table, table_of};

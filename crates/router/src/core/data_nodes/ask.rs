@@ -226,7 +226,7 @@ fn has_recent_data(replica: &ReplicaStatus) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::tables::split::testing::World;
+    use crate::core::data_nodes::testing::World;
 
     #[test]
     fn an_estimate_needs_recent_data_of_each_shard() {

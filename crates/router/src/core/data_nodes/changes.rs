@@ -226,7 +226,7 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
-    use crate::core::options::Timing;
+    use crate::core::timing::Timing;
 
     fn without_members() -> Arc<DataNodes> {
         let (environment, timing) = (Environment::default(), Timing::default());

@@ -105,7 +105,7 @@ fn relays(known: &Snapshot, is_usable: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::tables::split::testing::World;
+    use crate::core::data_nodes::testing::World;
 
     #[test]
     fn each_zone_is_tried_before_a_second_node_of_any() {

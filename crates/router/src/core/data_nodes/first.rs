@@ -136,7 +136,7 @@ mod tests {
     use super::*;
     use crate::core::data_nodes::policy::AfterSplit;
     use crate::core::data_nodes::run::{End, Request, Reread};
-    use crate::core::options::Timing;
+    use crate::core::timing::Timing;
 
     const NODE: NodeId = NodeId(1);
 

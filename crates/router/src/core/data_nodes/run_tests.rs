@@ -12,7 +12,7 @@ use rpc::ConnectionPool;
 use rpc::local::{Answers, LocalNode, LocalNodes, Operations};
 
 use super::*;
-use crate::core::options::Timing;
+use crate::core::timing::Timing;
 
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 const MILLI: Duration = Duration::from_millis(1);

@@ -6,9 +6,10 @@ use coordination::records::RouterSecurity;
 use environment::Connection;
 
 use super::Database;
+use crate::core::access::Demands;
 use crate::core::access::audit::{Entry, Outcome};
 use crate::core::access::keyring::Keyring;
-use crate::core::access::{Demands, revoked};
+use crate::core::cluster::revoked;
 use crate::core::directory::unavailable;
 
 impl Database {

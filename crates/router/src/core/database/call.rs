@@ -7,7 +7,7 @@ use api::{Error, Reason};
 use tokio::time::{Instant, sleep};
 
 use crate::core::access::clearance::Judged;
-use crate::core::access::visit::Visit;
+use crate::core::visit::Visit;
 
 /// How long an operation is repeated while its shard can't serve it. An election takes about a
 /// second.

@@ -1,7 +1,11 @@
 //! The gate: the one place that checks a caller's rights.
 //!
-//! Operations on items need an [`OpenTable`] or a [`TableRef`], and administration needs the
-//! [`Admin`]. Only this module hands them out, so code that skips the check does not compile.
+//! The database's operations on items need an [`OpenTable`] or a [`TableRef`]. Their fields are
+//! private to this module, so code that calls one without passing the gate does not compile.
+//!
+//! Administration needs the [`Admin`], which the compiler does not guard. [`Database::admin`] hands it
+//! out after the check, but [`Database::own_admin`] gives it to the whole crate without one. A front
+//! end that calls the latter must have checked the caller's right itself.
 //!
 //! The gate checks the right before it looks for the table. So a refusal does not show whether the
 //! table exists.
@@ -25,11 +29,12 @@ use super::Database;
 use super::call::Call;
 use crate::core::access::clearance::Judged;
 use crate::core::access::limits::Use;
-use crate::core::access::visit::Visit;
 use crate::core::admin::Admin;
 use crate::core::directory::{Routes, Snapshot, TableEntry, not_found};
 use crate::core::tables::list::TablePage;
 use crate::core::tables::{describe, list};
+use crate::core::transaction::plan::PermittedTable;
+use crate::core::visit::Visit;
 
 /// The record of a table that the caller may use.
 #[derive(Clone)]
@@ -116,6 +121,16 @@ impl<'a> TableRef<'a> {
         }
         let message = format!("table {} was opened only for reading", self.name);
         Err(Error::new(Reason::PermissionDenied, message))
+    }
+}
+
+impl PermittedTable for TableRef<'_> {
+    fn name(&self) -> &str {
+        self.name
+    }
+
+    fn check(&self, found: &TableEntry) -> Result<(), Error> {
+        TableRef::check(self, found)
     }
 }
 
@@ -277,7 +292,8 @@ impl Database {
         Ok(&self.admin)
     }
 
-    /// For the router's own background work, which may administer every table.
+    /// Checks nothing. It is for the router's own work, which may administer every table, and for
+    /// later steps of a call whose right is checked already.
     pub(crate) fn own_admin(&self) -> &Admin {
         &self.admin
     }

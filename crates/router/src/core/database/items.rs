@@ -20,10 +20,10 @@ use super::account::{Attempted, Pass, Subject, Used, only};
 use super::call::Call;
 use super::gate::TableRef;
 use crate::core::access::limits::Use;
-use crate::core::access::visit::Visit;
 use crate::core::data_nodes::unexpected_response;
 use crate::core::transaction;
 use crate::core::transaction::write::WriteFailure;
+use crate::core::visit::Visit;
 
 /// A read of an item.
 #[derive(Clone, Copy)]

@@ -19,9 +19,9 @@ use super::Database;
 use super::call::Call;
 use super::gate::{may_be_hidden, needed, owners};
 use crate::core::access::clearance::Judged;
-use crate::core::access::visit::Visit;
 use crate::core::directory::TableEntry;
 use crate::core::tables::describe;
+use crate::core::visit::Visit;
 
 impl Database {
     /// Fails unless the caller's policies allow all needs. A caller without policies costs nothing:

@@ -17,7 +17,8 @@ use super::gate::OpenTable;
 use crate::core::admin::shards::gone;
 use crate::core::data_nodes::unexpected_response;
 use crate::core::directory::Routes;
-use crate::core::{fresh_index, nearest};
+use crate::core::fresh_index;
+use crate::core::nearest;
 
 /// What a search needs for each shard that it asks, apart from large answers.
 const QUESTION_BYTES: usize = 4 << 10;

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep_until};
 use tracing::{debug, warn};
 
 use super::{Directory, Found, Lookup, Snapshot, read, unavailable};
-use crate::core::data_nodes::leaders::Leaders;
+use crate::core::leaders::Leaders;
 use rpc::ConnectionPool;
 
 /// Pause before a failed read is retried.

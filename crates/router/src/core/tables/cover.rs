@@ -287,7 +287,7 @@ mod tests {
     use model::limits::MAX_SHARDS;
 
     use super::*;
-    use crate::core::tables::split::testing::World;
+    use crate::core::data_nodes::testing::World;
 
     /// A table of one shard whose replicas are gone, that shard, its children and theirs.
     fn family() -> (World, Shard, [Shard; 2], Vec<Shard>) {

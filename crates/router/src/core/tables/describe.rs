@@ -356,7 +356,7 @@ fn leader(replicas: &[ReplicaReport]) -> Option<(NodeId, u64)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::tables::split::testing::World;
+    use crate::core::data_nodes::testing::World;
 
     #[test]
     fn a_split_counts_no_item_twice() {

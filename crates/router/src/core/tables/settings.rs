@@ -118,9 +118,25 @@ mod tests {
     use model::level::COMPATIBLE_WITH;
 
     use super::*;
-    use crate::core::database::Database;
+    use crate::core::data_nodes::DataNodes;
+    use crate::core::directory::Directory;
     use crate::core::options::Options;
     use crate::core::session::Session;
+
+    fn admin(options: Options) -> Admin {
+        let network = Arc::clone(&options.environment.network);
+        let pool = rpc::ConnectionPool::new(network, rpc::Timing::default());
+        let scheduler = options.environment.scheduler.clone();
+        Admin {
+            directory: Arc::new(Directory::new()),
+            data_nodes: Arc::new(DataNodes::new(pool, scheduler, &options.timing)),
+            sessions: Arc::default(),
+            reports: Arc::default(),
+            share: Arc::default(),
+            backup_key: Arc::default(),
+            options,
+        }
+    }
 
     #[tokio::test]
     async fn a_new_feature_is_refused_or_raises_the_level_of_the_cluster_first() {
@@ -136,15 +152,15 @@ mod tests {
             let store = embedded.session();
             let mut options = Options::new(Arc::new(embedded), ([127, 0, 0, 1], 0).into());
             options.level = own;
-            let database = Database::new(options, None);
+            let admin = admin(options);
             let session = Arc::new(Session {
                 router: RouterId(1),
                 cluster: registry::initialise(&*store).await.unwrap(),
                 ledger: Joined::new(store.clone()),
                 store: store.clone(),
             });
-            database.sessions.begin(&session);
-            let checked = check_level(database.own_admin(), needed).await;
+            admin.sessions.begin(&session);
+            let checked = check_level(&admin, needed).await;
             let refusal = checked
                 .err()
                 .map(|it| it.to_string().contains(COMPATIBLE_WITH));

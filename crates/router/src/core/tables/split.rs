@@ -11,8 +11,6 @@
 
 pub(crate) mod driver;
 pub(crate) mod planner;
-#[cfg(test)]
-pub(crate) mod testing;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -11,8 +11,18 @@ use model::{Key, Participant, ShardId, TableId};
 use tokio::time::Instant;
 
 use super::Transactions;
-use crate::core::database::gate::TableRef;
-use crate::core::directory::Routes;
+use crate::core::directory::{Routes, TableEntry};
+
+/// A table that the caller may use, as the [gate](crate::core::database::gate) has opened it.
+///
+/// Only the core can name this trait, or call what takes it. A front end could otherwise implement
+/// it, and skip the gate.
+pub(in crate::core) trait PermittedTable: Copy {
+    fn name(&self) -> &str;
+
+    /// Fails unless the caller may use the table that has this name now.
+    fn check(&self, found: &TableEntry) -> Result<(), Error>;
+}
 
 /// The keys of one shard.
 #[derive(Debug, Clone)]
@@ -42,10 +52,10 @@ pub(crate) struct Plan {
 impl Transactions {
     /// Finds the shards of these keys. `field` is the name of the request's field, for error
     /// messages.
-    pub(crate) async fn plan(
+    pub(super) async fn plan(
         &self,
         field: &str,
-        keys: &[(TableRef<'_>, &Key)],
+        keys: &[(impl PermittedTable, &Key)],
         deadline: Instant,
     ) -> Result<Plan, Error> {
         let mut tables: BTreeMap<&str, Routes> = BTreeMap::new();

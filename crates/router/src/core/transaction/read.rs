@@ -15,8 +15,7 @@ use tokio::time::{Instant, sleep};
 use txn::{Rounds, Seen, Verdict};
 
 use super::Transactions;
-use crate::core::database::gate::TableRef;
-use crate::core::transaction::plan::{Group, Plan};
+use crate::core::transaction::plan::{Group, PermittedTable, Plan};
 
 /// Pause between two rounds of a `TransactGet` that met a prepared write: initial and maximum.
 const READ_PAUSE: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(200));
@@ -44,9 +43,9 @@ impl Known {
 
 /// Reads 1 to 100 items with at most 4 MiB together. `None` stands for
 /// an item that does not exist.
-pub(crate) async fn read(
+pub(in crate::core) async fn read(
     transactions: &Transactions,
-    keys: &[(TableRef<'_>, Key)],
+    keys: &[(impl PermittedTable, Key)],
     deadline: Instant,
 ) -> Result<Vec<Option<VersionedValue>>, Error> {
     convert::batch_len("keys", keys.len())?;

@@ -18,10 +18,10 @@ use model::{Action, Backoff, CancellationReason, Participant, Rejected, Token, T
 use tokio::time::{Duration, Instant, sleep};
 
 use super::Transactions;
-use crate::core::background::backoff::jittered;
-use crate::core::database::gate::TableRef;
+use crate::core::backoff::jittered;
 use crate::core::transaction::coordinate::{TransactionResult, Work};
 use crate::core::transaction::one_shard::OneShard;
+use crate::core::transaction::plan::PermittedTable;
 use crate::core::transaction::tokens;
 
 /// Pause before a transaction is repeated whose token is in use: initial and maximum.
@@ -54,9 +54,9 @@ impl From<WriteFailure> for Error {
 /// Writes 1 to 100 items with at most 4 MiB together. Returns the versions of the items in the
 /// order of the request, and 0 for deletes and checks. The list is empty if an earlier request with
 /// the same token wrote them. `client` is the id of the access key.
-pub(crate) async fn write(
+pub(in crate::core) async fn write(
     transactions: &Arc<Transactions>,
-    writes: Vec<(TableRef<'_>, Write)>,
+    writes: Vec<(impl PermittedTable, Write)>,
     (client, token): (&str, &str),
     deadline: Instant,
 ) -> Result<Vec<u64>, WriteFailure> {

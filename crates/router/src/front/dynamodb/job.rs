@@ -16,7 +16,7 @@ use transfer::s3;
 use super::Service;
 use super::error::Failure;
 use crate::core::admin::Admin;
-use crate::core::background::backoff::DEFAULT_BACKOFF;
+use crate::core::backoff::DEFAULT_BACKOFF;
 use crate::core::database::call::Call;
 use crate::work::jobs::bucket::cant_encrypt;
 use crate::work::jobs::record::{self, Added, MAX_RUNNING};

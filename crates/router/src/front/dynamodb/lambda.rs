@@ -14,9 +14,9 @@ use super::Service;
 use super::error::reason_of_status;
 use super::server::TARGET;
 use crate::core::access::audit::Outcome;
-use crate::core::access::visit::{Operation, Visit};
 use crate::core::database::call::{Call, Caller};
 use crate::core::responses::Failed;
+use crate::core::visit::{Operation, Visit};
 use crate::work::triggers::calls::{self, Action};
 
 const LIST_PARAMETERS: [&str; 4] = ["EventSourceArn", "FunctionName", "Marker", "MaxItems"];
@@ -148,7 +148,7 @@ impl Service {
             Err(_) => Outcome::Failed,
         });
         let body = result.map_err(Refusal::from).map_err(|refusal| Refusal {
-            failed: refusal.failed.during(&visit),
+            failed: visit.with_failed_steps(refusal.failed),
             ..refusal
         })?;
         Ok((action.status(), body))

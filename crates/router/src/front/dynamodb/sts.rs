@@ -14,7 +14,7 @@ use super::controls::interface;
 use super::{Service, lambda, other_services};
 use crate::core::access::audit::Outcome;
 use crate::core::access::keyring::{Grant, Keys};
-use crate::core::access::visit::{Operation, Visit};
+use crate::core::visit::{Operation, Visit};
 
 const NO_KEYS: &str = "This server has no access keys, and so no roles. Use any access key in \
                        place of the role, or start the server with --access-keys FILE";

@@ -9,9 +9,9 @@ use tonic::{Code, Request, Response, Status};
 
 use super::{Services, counting, sender};
 use crate::core::access::audit::Outcome;
-use crate::core::access::visit::{Operation, Visit};
 use crate::core::database::call::{Call, Caller};
 use crate::core::responses::Failed;
+use crate::core::visit::{Operation, Visit};
 
 /// An operation whose sender is known.
 pub(super) struct Accepted {
@@ -33,7 +33,7 @@ impl Accepted {
     /// How the metrics count this error of the operation.
     pub(super) fn failed_with(&self, error: &Error) -> Failed {
         let known = self.failed.clone();
-        known.unwrap_or_else(|| Failed::from(error).during(&self.visit))
+        known.unwrap_or_else(|| self.visit.with_failed_steps(Failed::from(error)))
     }
 
     /// The client repeats failed operations itself, so the call does not wait for a leader.

@@ -9,7 +9,7 @@ use api::v1::{DynamodbRequest, DynamodbResponse};
 use api::{Error, Reason};
 
 use super::call::Accepted;
-use crate::core::access::visit::Operation;
+use crate::core::visit::Operation;
 use crate::front::dynamodb::error::{Failure, reason_of};
 use crate::front::dynamodb::{Context, Service, failed};
 use crate::work::backups::deletion::HELD_BY_BACKUP;

@@ -22,10 +22,10 @@ use super::sender::{NeedsKey, Sender};
 use super::server::{Checks, routes};
 use crate::core::access::audit::Outcome;
 use crate::core::access::keyring::Holder;
-use crate::core::access::visit::Operation;
 use crate::core::database::Database;
 use crate::core::database::call::{Call, Caller};
 use crate::core::responses::Protocol;
+use crate::core::visit::Operation;
 use crate::front::dynamodb::controls::Controls;
 
 /// What the generated clients of gRPC take in place of a connection.

@@ -33,9 +33,9 @@ use watchdog::tasks::spawn_owned;
 use super::call::{Accepted, no_memory};
 use super::sender::Sender;
 use super::{counting, delete, get, put, transact_get, transact_put};
-use crate::core::access::visit;
 use crate::core::database::Database;
 use crate::core::responses::Protocol;
+use crate::core::visit;
 
 /// With this many running operations the router stops reading from the stream, including
 /// cancellations. Callers that respect the limit never reach it. One more message may be read just

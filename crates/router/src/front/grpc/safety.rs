@@ -3,8 +3,8 @@
 use ::dynamodb::access::Right;
 use api::{Error, v1};
 
-use crate::core::access::revoked;
 use crate::core::cluster::maintenance;
+use crate::core::cluster::revoked;
 use crate::core::database::Database;
 use crate::core::database::call::Call;
 

@@ -20,9 +20,9 @@ use tonic::body::Body;
 use tower::Service;
 
 use crate::core::access::keyring::Holder;
-use crate::core::access::visit::{Operation, Visit};
 use crate::core::access::{Demands, USE_TLS};
 use crate::core::database::Database;
+use crate::core::visit::{Operation, Visit};
 
 pub(super) const HEALTH: &str = "/grpc.health.v1.Health/";
 

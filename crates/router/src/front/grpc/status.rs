@@ -9,12 +9,12 @@ use model::{CollectTree as _, TableState};
 
 use super::backup_keys;
 use super::nodes::node_status;
-use crate::core::background::trigger_health::TriggerHealth;
 use crate::core::cluster::list_nodes::NodeReport;
 use crate::core::cluster::status::Status;
 use crate::core::cluster::{zones, zookeeper};
 use crate::core::database::Database;
 use crate::core::database::call::Call;
+use crate::core::reporter::triggers::TriggerHealth;
 
 pub(crate) async fn status(
     database: &Database,

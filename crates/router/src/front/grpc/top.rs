@@ -17,11 +17,11 @@ use tonic::metadata::AsciiMetadataValue;
 use tonic::{Code, Request};
 
 use crate::core::access::Demands;
-use crate::core::access::visit::Visit;
 use crate::core::activity::report::{Report, Row};
 use crate::core::admin::Admin;
 use crate::core::database::Database;
 use crate::core::database::call::Call;
+use crate::core::visit::Visit;
 
 pub(super) const KEY_HEADER: &str = "authorization";
 const DEFAULT_ROWS: u32 = 10;

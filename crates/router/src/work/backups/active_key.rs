@@ -1,4 +1,4 @@
-//! Keeps the [record of the active key](crate::core::background::key_record) in ZooKeeper.
+//! Keeps the [record of the active key](crate::core::backup_keys::key_record) in ZooKeeper.
 //!
 //! Every router follows the record, activates a key that all routers have, and writes the record
 //! again if ZooKeeper loses it. All writes are conditional.
@@ -15,10 +15,11 @@ use tracing::{debug, info};
 
 use super::{BackupAdmin, Error, own_cluster, repository};
 use crate::core::admin::Admin;
-use crate::core::background::backoff::DEFAULT_BACKOFF;
-use crate::core::background::encryption::{self, Knowledge};
-use crate::core::background::key_record::{Cause, KeyRecord};
+use crate::core::background::encryption;
 use crate::core::background::share;
+use crate::core::backoff::DEFAULT_BACKOFF;
+use crate::core::backup_keys::Knowledge;
+use crate::core::backup_keys::key_record::{Cause, KeyRecord};
 use crate::core::directory::{read, unavailable};
 use crate::core::tables::settings;
 

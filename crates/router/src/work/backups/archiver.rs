@@ -15,10 +15,11 @@ use tracing::{info, warn};
 use super::copy::{Copied, copy};
 use super::round::{Complete, Writer};
 use super::{BackupAdmin, Error, continuous, fork, own_folder, record};
-use crate::core::background::backoff::DEFAULT_BACKOFF;
-use crate::core::background::reporter::{Reporter, Topic};
 use crate::core::background::shards::{self, soon};
 use crate::core::background::share;
+use crate::core::backoff::DEFAULT_BACKOFF;
+use crate::core::division::Begun;
+use crate::core::reporter::{Reporter, Topic};
 
 /// How many shards are asked at a time whether their changes are worth a round.
 const SAMPLED_SHARDS: usize = 16;
@@ -216,7 +217,7 @@ impl<'a> Archiver<'a> {
     }
 
     /// Keeps the table on this router until its copy is complete.
-    fn begin(&self) -> share::Begun<'a> {
+    fn begin(&self) -> Begun<'a> {
         let demand = share::of_table(self.folder.id.table);
         self.admin.share.begin(&demand)
     }

@@ -9,9 +9,9 @@ use tracing::{info, warn};
 
 use super::record::{self, Kind};
 use super::{BackupAdmin, Error, cataloguer, describe, on_demand, own_cluster, retention};
-use crate::core::background::reporter::Topic;
 use crate::core::background::shards::soon;
 use crate::core::background::share;
+use crate::core::reporter::Topic;
 
 /// A backup on demand rarely has garbage. So a collection looks at this many of each table, in turn.
 const SAMPLED_BACKUPS: usize = 4;

@@ -18,8 +18,8 @@ use super::round::Writer;
 use super::{BackupAdmin, Error, active_key, own_folder, period_start, record};
 use crate::core::access::clearance::Judged;
 use crate::core::admin::Admin;
-use crate::core::background::backoff::DEFAULT_BACKOFF;
 use crate::core::background::shards::soon;
+use crate::core::backoff::DEFAULT_BACKOFF;
 use crate::core::directory::TableEntry;
 use crate::core::tables::{A_MOMENT, describe};
 

@@ -5,7 +5,7 @@ use futures::{StreamExt as _, stream};
 
 use super::BackupAdmin;
 use super::reader::{Piece, Reader};
-use crate::core::background::reporter::Reporter;
+use crate::core::reporter::Reporter;
 
 /// The files of a copy that lacks only its manifest.
 pub(super) struct Copied {

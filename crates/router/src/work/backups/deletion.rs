@@ -17,9 +17,9 @@ use super::{
     BackupAdmin, Error, close, continuous, fork, own_cluster, own_folder, record, repository,
 };
 use crate::core::admin::Admin;
-use crate::core::background::reporter::Topic;
 use crate::core::background::shards::soon;
 use crate::core::background::share;
+use crate::core::reporter::Topic;
 use crate::core::tables::A_MOMENT;
 
 /// The key in the metadata of an error that says that backups keep a table from being deleted.

@@ -12,9 +12,9 @@ use super::loader::Loader;
 use super::record::Kind;
 use super::{BackupAdmin, Error, continuous, record, repository};
 use crate::core::admin::Admin;
-use crate::core::background::backoff::DEFAULT_BACKOFF;
-use crate::core::background::reporter::Topic;
 use crate::core::background::shards::soon;
+use crate::core::backoff::DEFAULT_BACKOFF;
+use crate::core::reporter::Topic;
 use crate::core::tables::describe;
 
 #[async_trait]

@@ -15,8 +15,8 @@ use tokio::time::sleep;
 
 use crate::core::admin::Admin;
 use crate::core::background::Error;
-use crate::core::background::backoff::DEFAULT_BACKOFF;
 use crate::core::background::shards::{self, AT_ONCE};
+use crate::core::backoff::DEFAULT_BACKOFF;
 
 /// A command is full at this size, in bytes, while no clients are active.
 const COMMAND_BYTES: usize = 512 << 10;

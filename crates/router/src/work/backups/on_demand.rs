@@ -27,8 +27,8 @@ use super::{
 };
 use crate::core::access::clearance::Judged;
 use crate::core::admin::Admin;
-use crate::core::background::backoff::DEFAULT_BACKOFF;
 use crate::core::background::shards::soon;
+use crate::core::backoff::DEFAULT_BACKOFF;
 use crate::core::directory::nodes_of;
 use crate::core::tables::{A_MOMENT, describe, settings};
 

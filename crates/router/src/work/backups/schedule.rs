@@ -22,10 +22,10 @@ use super::{
     BackupAdmin, Error, active_key, continuous, fork, on_demand, own_cluster, repository, retention,
 };
 use crate::core::admin::Admin;
-use crate::core::background::protection::{BackupPolicy, is_covered};
 use crate::core::background::shards::soon;
 use crate::core::background::share;
 use crate::core::directory::TableEntry;
+use crate::core::protection::{BackupPolicy, is_covered};
 
 /// How many tables are handled at a time.
 const AT_ONCE: usize = 16;

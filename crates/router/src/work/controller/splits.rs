@@ -16,10 +16,10 @@ use tracing::{debug, warn};
 use super::features::soon;
 use super::pace::LookSchedule;
 use crate::core::admin::Admin;
-use crate::core::background::reporter::{Reports, Splits};
 use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::directory::Snapshot;
 use crate::core::placement::Cluster;
+use crate::core::reporter::{Reports, Splits};
 use crate::core::tables::split::planner::{Plan, Planner};
 use crate::core::tables::split::{self, driver};
 

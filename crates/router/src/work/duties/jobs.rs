@@ -16,10 +16,10 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing::debug;
 
 use crate::core::admin::Admin;
-use crate::core::background::backoff::DEFAULT_BACKOFF;
-use crate::core::background::roster::Demand;
 use crate::core::background::shards::soon;
 use crate::core::background::share;
+use crate::core::backoff::DEFAULT_BACKOFF;
+use crate::core::division::roster::Demand;
 use crate::core::tables::Wait;
 use crate::work::backups::BackupAdmin;
 use crate::work::delete_table;

@@ -11,8 +11,8 @@ use tokio::time::{Instant, timeout};
 
 use super::{Stop, reporter};
 use crate::core::admin::Admin;
-use crate::core::background::reporter::Reporter;
-use crate::core::options::BackupTiming;
+use crate::core::reporter::Reporter;
+use crate::core::timing::BackupTiming;
 
 /// Bounds the memory for an import's list. An export of 15 TiB has fewer.
 const MAX_FILES: usize = 1_000_000;

@@ -16,8 +16,8 @@ use super::bucket::Bucket;
 use super::packer::{Lines, Packer, Written};
 use super::{Stop, Work, advance, create_hidden, failure, internal, period, until};
 use crate::core::admin::Admin;
-use crate::core::background::reporter::Reporter;
 use crate::core::background::shards;
+use crate::core::reporter::Reporter;
 use crate::work::backups::reader::Reader;
 use crate::work::backups::{self, BackupAdmin};
 

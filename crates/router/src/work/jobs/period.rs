@@ -23,9 +23,9 @@ use self::filter::{Filtered, KeyFilter};
 pub(crate) use self::join::{page, tables};
 use super::cursor::Cursor;
 use super::{Stop, advance, create_hidden, record, until};
-use crate::core::background::backoff::DEFAULT_BACKOFF;
-use crate::core::background::reporter::Reporter;
 use crate::core::background::shards::soon;
+use crate::core::backoff::DEFAULT_BACKOFF;
+use crate::core::reporter::Reporter;
 use crate::work::backups::loader::Loader;
 use crate::work::backups::{self, BackupAdmin, Error, load};
 

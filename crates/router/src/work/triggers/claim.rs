@@ -19,7 +19,7 @@ use tracing::{debug, info};
 use super::positions::Positions;
 use super::record::{self, State};
 use crate::core::admin::Admin;
-use crate::core::background::backoff::DEFAULT_BACKOFF;
+use crate::core::backoff::DEFAULT_BACKOFF;
 use crate::core::session::Session;
 
 /// The first and the longest pause while another router ends its calls.

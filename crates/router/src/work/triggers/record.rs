@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use tracing::warn;
 
 use crate::core::background::shards::AT_ONCE;
-use crate::core::background::trigger_health::{TriggerHealth, TriggerReport};
+use crate::core::reporter::triggers::{TriggerHealth, TriggerReport};
 
 /// What a client has asked for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -20,8 +20,8 @@ use super::record::{Owner, State, Trigger};
 use super::run::{Progress, Run, ShardHealth};
 use super::{Triggers, shard};
 use crate::core::background::shards::soon;
-use crate::core::background::trigger_health::{Gauged, LagGauge};
 use crate::core::database::Database;
+use crate::core::reporter::triggers::{Gauged, LagGauge};
 use crate::core::session::Session;
 
 /// The least time between two saves, for each [`SHARDS_PER_SAVE`] shards.

@@ -15,7 +15,7 @@ use super::budget::Held;
 use super::reader::{self, PAGE_RECORDS, Page};
 use super::run::{Run, ShardHealth};
 use super::sender;
-use crate::core::background::backoff::DEFAULT_BACKOFF;
+use crate::core::backoff::DEFAULT_BACKOFF;
 
 /// Reads fail during each election. They count as an error after this time.
 const READ_GRACE: Duration = Duration::from_secs(5);

@@ -19,9 +19,9 @@ use watchdog::tasks::surviving;
 use super::record::{Known, State, Trigger, read_usable};
 use super::{Triggers, runner};
 use crate::core::admin::Admin;
-use crate::core::background::backoff::DEFAULT_BACKOFF;
 use crate::core::background::shards::AT_ONCE;
 use crate::core::background::{share, trigger_health};
+use crate::core::backoff::DEFAULT_BACKOFF;
 use crate::core::database::Database;
 use crate::core::session::Session;
 

@@ -24,9 +24,9 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::{Attempted, Subject};
 use crate::core::access::limits::{Use, sent_bytes};
-use crate::core::access::visit::{Operation, Visit};
 use crate::core::database::Database;
 use crate::core::database::call::Call;
+use crate::core::visit::{Operation, Visit};
 
 /// A request or an answer of more bytes is not translated on the runtime's threads.
 const LARGE_BYTES: usize = 32 << 10;

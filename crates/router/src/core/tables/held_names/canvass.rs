@@ -14,7 +14,7 @@ use model::{CollectTree as _, NodeId, Table, TableId, TableState};
 use tokio::time::{Instant, sleep};
 
 use crate::core::admin::Admin;
-use crate::core::background::backoff::DEFAULT_BACKOFF;
+use crate::core::backoff::DEFAULT_BACKOFF;
 use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::directory::Snapshot;
 use crate::core::directory::lost::Lost;

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use super::planner::{Work, ready};
 use crate::core::admin::Admin;
-use crate::core::background::backoff::jittered;
+use crate::core::backoff::jittered;
 use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::placement::Cluster;
 

@@ -249,8 +249,8 @@ fn has_lasted(since: &mut Option<Duration>, holds: bool, now: Duration) -> bool 
 mod tests {
     use api::internal::{Disk, ReplicaState};
 
-    use super::super::testing::World;
     use super::*;
+    use crate::core::data_nodes::testing::World;
 
     const CUT: Cut = Cut { at: 100, from: 0 };
 

@@ -17,10 +17,10 @@ use super::{Controls, Refusal, Service};
 use crate::core::access::USE_TLS;
 use crate::core::access::audit::Outcome;
 use crate::core::access::sources::{self, Sources};
-use crate::core::access::visit::{Operation, Visit};
 use crate::core::database::call::{Call, Caller};
 use crate::core::options::DynamoDb;
 use crate::core::responses::Protocol;
+use crate::core::visit::{Operation, Visit};
 
 const PREFIX: &str = "/_minidynamo/";
 /// The longest request.

@@ -12,7 +12,7 @@ use model::{Backoff, CancellationReason, Consistency, Key, Rejected, Write};
 use tokio::time::{Instant, sleep};
 
 use super::{Database, Executor, Failure, OpenTable, part_of};
-use crate::core::background::backoff::jittered;
+use crate::core::backoff::jittered;
 use crate::core::transaction::read::bytes_read;
 use crate::core::transaction::tokens;
 use crate::core::transaction::write::only_conflicts;

@@ -35,8 +35,8 @@ use super::{balance, holes};
 use crate::core::data_nodes::describe::placed;
 use crate::core::data_nodes::replicas::{Change, PlannedChange};
 use crate::core::directory::{Snapshot, nodes_of};
-use crate::core::options::Timing;
 use crate::core::placement::{Cluster, too_many_away};
+use crate::core::timing::Timing;
 
 /// The number of large replicas that a node gets at a time for repairs.
 const ARRIVING: usize = 2;

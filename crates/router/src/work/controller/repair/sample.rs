@@ -12,8 +12,8 @@ use tokio::time::Instant;
 use super::planner::Planner;
 use crate::core::data_nodes::describe::Answers;
 use crate::core::directory::{Snapshot, TableEntry};
-use crate::core::options::Timing;
 use crate::core::placement::Cluster;
+use crate::core::timing::Timing;
 
 const NODES: u64 = 100;
 const ZONES: u64 = 5;

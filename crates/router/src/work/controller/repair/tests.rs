@@ -19,8 +19,8 @@ use super::planner::Planner;
 use super::sample::time_plans;
 use crate::core::data_nodes::replicas::Change;
 use crate::core::directory::{Snapshot, TableEntry};
-use crate::core::options::Timing;
 use crate::core::placement::{Cluster, after_move};
+use crate::core::timing::Timing;
 
 const GIB: u64 = 1 << 30;
 

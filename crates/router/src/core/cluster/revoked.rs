@@ -17,7 +17,7 @@ use coordination::{Coordination, CreateMode, registry};
 use model::CollectTree as _;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::keyring::Keyring;
+use crate::core::access::keyring::Keyring;
 use crate::core::admin::Admin;
 use crate::core::directory::unavailable;
 

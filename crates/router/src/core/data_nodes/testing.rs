@@ -1,14 +1,11 @@
 //! A table, and what six data nodes report about it.
 
-use std::sync::Arc;
-
 use api::internal::{Configuration, DescribeResponse, Extent, Member, ReplicaState, ReplicaStatus};
 use coordination::records::MemberRecord;
 use model::{Level, NodeId, Shard, Table, TableId, TableState};
 
 use crate::core::data_nodes::describe::Answers;
-use crate::core::directory::{Snapshot, TableEntry};
-use crate::core::placement::Cluster;
+use crate::core::directory::Snapshot;
 
 pub(crate) struct World {
     pub(crate) table: Table,
@@ -98,12 +95,5 @@ impl World {
     pub(crate) fn replica(&mut self, shard: u32, node: u64) -> &mut ReplicaStatus {
         let mut replicas = self.node(node).replicas.iter_mut();
         replicas.find(|it| it.shard == shard).unwrap()
-    }
-
-    pub(crate) fn cluster(&mut self) -> Cluster<'_> {
-        let value = self.table.clone();
-        self.snapshot
-            .set_table(value.id, Some(Arc::new(TableEntry { value, version: 0 })));
-        Cluster::new(&self.snapshot, &self.answers)
     }
 }

@@ -1,4 +1,7 @@
-//! Notes why this router's work waits. The module `report` publishes that.
+//! Notes why this router's work waits. The module [`report`](crate::core::background::report)
+//! publishes that.
+
+pub(crate) mod triggers;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -11,8 +14,8 @@ use model::TableId;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
-use super::backoff::DEFAULT_BACKOFF;
-use super::trigger_health::{Gauges, TriggerReport};
+use self::triggers::{Gauges, TriggerReport};
+use crate::core::backoff::DEFAULT_BACKOFF;
 
 /// The record names this many troubles of each kind, of at most this many characters. So it fits
 /// into a znode.

@@ -1,4 +1,4 @@
-//! One operation of a client.
+//! One operation of a client: its access key, and what the audit log says about it.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -13,13 +13,13 @@ use environment::{Applicant, Clock, Connection};
 use locks::Mutex;
 use tokio::time::Instant;
 
-use super::audit::{AuditLog, Entry, Outcome, cut};
-use super::clearance::{Clearance, Judged};
-use super::keyring::Grant;
-use super::limits::{Bucket, Use};
+use crate::core::access::audit::{AuditLog, Entry, Outcome, cut};
+use crate::core::access::clearance::{Clearance, Judged};
+use crate::core::access::keyring::Grant;
+use crate::core::access::limits::{Bucket, Use};
 use crate::core::activity::slow::Trace;
 use crate::core::options::Options;
-use crate::core::responses::FailedSteps;
+use crate::core::responses::{Failed, FailedSteps};
 
 /// What a client has asked for.
 pub(crate) enum Operation {
@@ -73,7 +73,7 @@ pub(crate) struct Visit {
     grant: Option<Arc<Grant>>,
     pub(crate) operation: Operation,
     pub(crate) reads: Mutex<Reads>,
-    pub(crate) failed_steps: Mutex<FailedSteps>,
+    failed_steps: Mutex<FailedSteps>,
     pub(crate) applicant: Applicant,
     audit: Option<Audit>,
     /// Only for a caller with policies.
@@ -208,6 +208,12 @@ impl Visit {
         let mut steps = self.failed_steps.lock();
         steps.any = true;
         steps.tables.extend(tables.into_iter().map(str::to_owned));
+    }
+
+    /// Adds these steps to the failure of the whole request.
+    pub(crate) fn with_failed_steps(&self, mut failed: Failed) -> Failed {
+        failed.steps = self.failed_steps.lock().clone();
+        failed
     }
 
     pub(crate) fn key_id(&self) -> Option<&str> {

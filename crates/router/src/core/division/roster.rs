@@ -26,10 +26,10 @@ pub(crate) struct Demand {
 /// The live routers.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Roster {
-    pub(super) routers: BTreeMap<RouterId, RouterRecord>,
-    pub(super) controller: Option<RouterId>,
+    pub(in crate::core) routers: BTreeMap<RouterId, RouterRecord>,
+    pub(in crate::core) controller: Option<RouterId>,
     /// The value that most routers have for each ability. The controller decides a tie.
-    pub(super) agreed: BTreeMap<String, String>,
+    pub(in crate::core) agreed: BTreeMap<String, String>,
 }
 
 impl Roster {
@@ -48,7 +48,7 @@ impl Roster {
         troubled.map(|(id, _)| *id).collect_tree()
     }
 
-    pub(super) fn new(
+    pub(in crate::core) fn new(
         routers: BTreeMap<RouterId, RouterRecord>,
         controller: Option<RouterId>,
     ) -> Self {
@@ -95,7 +95,7 @@ impl Roster {
     }
 
     /// The router of a trigger, among those that `fit` it best. `fit` gets a test for an ability.
-    pub(super) fn owner_of_trigger<F: Ord>(
+    pub(in crate::core) fn owner_of_trigger<F: Ord>(
         &self,
         uuid: &str,
         fit: impl Fn(&dyn Fn(&str) -> bool) -> F,
@@ -125,7 +125,7 @@ impl Roster {
     }
 
     /// Names the routers that mean something else by an ability than the others.
-    pub(super) fn disagreements(&self) -> Vec<String> {
+    pub(in crate::core) fn disagreements(&self) -> Vec<String> {
         let mut notices = Vec::new();
         for RouterRecord { address, offer, .. } in self.routers.values() {
             for (name, value) in &offer.abilities {

@@ -68,7 +68,7 @@ impl StoreWrites {
     }
 
     /// Whether there is a fault, and no sign of its end.
-    pub(super) fn is_failing(&self) -> bool {
+    pub(in crate::core) fn is_failing(&self) -> bool {
         self.fault
             .as_ref()
             .is_some_and(|it| it.works_since.is_none())
