@@ -1,5 +1,5 @@
-//! Keeps the layers of the router, the data node, its worker and its upkeep: none names a module
-//! above it.
+//! Keeps the layers of the router and its core, and of the data node, its worker and its upkeep: none
+//! names a module above it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -23,6 +23,44 @@ const ROUTER: Layers = Layers {
     root: "crate::",
     modules: &[&["core"], &["work"], &["front"]],
     assembly: &["bench_support", "lib", "registration", "router"],
+};
+
+const CORE: Layers = Layers {
+    folder: "crates/router/src/core",
+    root: "crate::core::",
+    modules: &[
+        &["timing"],
+        &["backoff"],
+        &["functions"],
+        &["leaders"],
+        &["recent"],
+        &["health"],
+        &["metrics"],
+        &["responses"],
+        &["nearest"],
+        &["own_writes"],
+        &["fresh_index"],
+        &["access"],
+        &["backup_keys"],
+        &["protection"],
+        &["division"],
+        &["reporter"],
+        &["directory"],
+        &["session"],
+        &["data_nodes"],
+        &["serving"],
+        &["placement"],
+        &["activity"],
+        &["options"],
+        &["visit"],
+        &["admin"],
+        &["background"],
+        &["tables"],
+        &["transaction"],
+        &["cluster"],
+        &["database"],
+    ],
+    assembly: &[],
 };
 
 const WORKER: Layers = Layers {
@@ -136,7 +174,10 @@ fn upward<'a>(code: &'a str, root: &str, depth: usize, allowed: &[&str]) -> Vec<
         // The second form ends a visibility, as in `pub(in crate::upkeep)`.
         let begins_with = |module| [format!("{module}::"), format!("{module})")];
         let mut beginnings = allowed.iter().flat_map(begins_with);
+        // After `use crate::core;`, the check of that folder would not see the paths into it.
+        let whole_module = path.strip_suffix(';').filter(|_| root != "crate::");
         beginnings.any(|it| path.starts_with(&it))
+            || whole_module.is_some_and(|it| allowed.contains(&it))
     };
     let mut in_tests = false;
     let is_upward = |line: &&str| {
@@ -175,6 +216,16 @@ fn no_layer_of_the_router_uses_one_above_it() {
 }
 
 #[test]
+fn the_modules_of_the_routers_core_form_no_circle() {
+    let shared_layer = CORE.modules.iter().find(|it| it.len() > 1);
+    assert_eq!(
+        shared_layer, None,
+        "modules of one layer could use each other"
+    );
+    check(&CORE);
+}
+
+#[test]
 fn no_layer_of_the_worker_uses_one_above_it() {
     check(&WORKER);
 }
@@ -197,12 +248,20 @@ fn inline_tests_are_one_module_deeper() {
 }
 
 #[test]
+fn a_module_may_be_imported_whole_only_from_below() {
+    let code = "use crate::core::timing;\nuse crate::core::database;";
+    let found = upward(code, CORE.root, 1, &["timing"]);
+    assert_eq!(found, ["use crate::core::database;"]);
+}
+
+#[test]
 fn every_way_upwards_is_noticed() {
     let fine = "//! [a](crate::work)\nuse crate::core::admin;\nuse super::admin;";
     assert_eq!(upward(fine, ROUTER.root, 2, &["core"]), [""; 0]);
     for line in [
         "use crate::work::triggers;",
         "use crate::{core::admin, work};",
+        "use crate::core;",
         "use crate::RouterService;",
         "let service = super::super::front::dynamodb::Service::new();",
     ] {
