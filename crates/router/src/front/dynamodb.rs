@@ -41,10 +41,11 @@ use tokio::time::Instant;
 
 use crate::core::access::audit::Outcome;
 use crate::core::access::keyring::Grant;
-use crate::core::access::visit::{Operation, Visit};
 use crate::core::database::Database;
 use crate::core::database::call::{Call, Caller};
 use crate::core::responses::Failed;
+use crate::core::visit::{Operation, Visit};
+use crate::work::backups::Backups;
 use crate::work::triggers::Triggers;
 use controls::Controls;
 use controls::traffic::{Attempt, Ending};
@@ -54,6 +55,7 @@ use retries::Retries;
 /// See the [module](self).
 pub(crate) struct Service {
     pub(crate) database: Arc<Database>,
+    backups: Arc<Backups>,
     pub(crate) triggers: Arc<Triggers>,
     retries: Retries,
     contention: contention::Contention,
@@ -103,9 +105,14 @@ struct Exchange {
 }
 
 impl Service {
-    pub(crate) fn new(database: Arc<Database>, triggers: Arc<Triggers>) -> Self {
+    pub(crate) fn new(
+        database: Arc<Database>,
+        backups: Arc<Backups>,
+        triggers: Arc<Triggers>,
+    ) -> Self {
         Self {
             database,
+            backups,
             triggers,
             retries: Retries::default(),
             contention: contention::Contention::default(),
@@ -236,7 +243,7 @@ pub(crate) fn failed(
     operation: OperationName,
     visit: &Visit,
 ) -> Failed {
-    let mut failed = Failed::from(&failure.error).during(visit);
+    let mut failed = visit.with_failed_steps(Failed::from(&failure.error));
     if let Some(cause) = &failure.cause {
         failed.reason = cause.reason;
     }

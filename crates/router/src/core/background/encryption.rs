@@ -1,68 +1,13 @@
 //! How this router encrypts backups. That follows from its own keys, and from the cluster's
-//! [record](super::key_record).
+//! [record](crate::core::backup_keys::key_record).
 
 use backup::{Encryption, KeyFile, KeyId, PlainFiles, Writing};
-use locks::watch;
 use model::ClusterId;
 
-use super::key_record::{Cause, KeyRecord};
 use super::share;
 use crate::core::admin::Admin;
-
-/// The backup keys of a process. Its routers notice when they change.
-#[derive(Debug, Default)]
-pub struct BackupKeyring(watch::Sender<KeyFile>);
-
-impl BackupKeyring {
-    /// Replaces the keys. Returns whether they differ.
-    pub fn set(&self, keys: KeyFile) -> bool {
-        self.0
-            .send_if_modified(|known| std::mem::replace(known, keys) != *known)
-    }
-
-    pub(crate) fn get(&self) -> KeyFile {
-        self.0.borrow().clone()
-    }
-
-    pub(crate) fn changes(&self) -> watch::Receiver<impl Send + Sync + use<>> {
-        self.0.subscribe()
-    }
-}
-
-/// The record, if the cluster has one, or why this router can't tell.
-pub(crate) type Knowledge = Result<Option<KeyRecord>, String>;
-
-/// The record as this router knows it. It outlives sessions.
-pub(crate) struct KnownKey(watch::Sender<Knowledge>);
-
-impl Default for KnownKey {
-    fn default() -> Self {
-        let unread = "this router has not read ZooKeeper yet".to_owned();
-        Self(watch::Sender::new(Err(unread)))
-    }
-}
-
-impl KnownKey {
-    pub(crate) fn get(&self) -> Knowledge {
-        self.0.borrow().clone()
-    }
-
-    pub(crate) fn record(&self) -> Option<KeyRecord> {
-        self.get().ok().flatten()
-    }
-
-    /// Ignores an answer of ZooKeeper that a newer one has overtaken.
-    pub(crate) fn learn(&self, read: Knowledge) {
-        let generation = |it: &Knowledge| Some(it.as_ref().ok()?.as_ref()?.generation);
-        self.0.send_if_modified(|known| {
-            generation(known) <= generation(&read) && std::mem::replace(known, read) != *known
-        });
-    }
-
-    pub(crate) fn changes(&self) -> watch::Receiver<impl Send + Sync + use<>> {
-        self.0.subscribe()
-    }
-}
+use crate::core::backup_keys::Knowledge;
+use crate::core::backup_keys::key_record::{Cause, KeyRecord};
 
 /// What `status` and the metrics say.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -80,7 +25,7 @@ pub struct BackupEncryption {
 /// The keys and rules for this router's next work. `cluster` is its id in the backup store.
 pub(crate) fn current(admin: &Admin, cluster: Option<ClusterId>) -> Encryption {
     let keys = admin.options.backup_keys.get();
-    let known = admin.shared.key.get();
+    let known = admin.backup_key.get();
     let limited = |except| PlainFiles::Limited {
         until_millis: admin.options.accept_plain_until,
         except,
@@ -116,7 +61,7 @@ fn writing(known: &Knowledge, keys: &KeyFile) -> Writing {
 /// The active key, if this router needs it and does not have it.
 pub(crate) fn missing_key(admin: &Admin) -> Option<KeyId> {
     admin.options.backup_store.as_ref()?;
-    let active = admin.shared.key.record()?.active();
+    let active = admin.backup_key.record()?.active();
     active.filter(|it| admin.options.backup_keys.get().get(*it).is_none())
 }
 
@@ -129,7 +74,7 @@ pub(crate) fn lacks(key: KeyId) -> String {
 }
 
 pub(crate) fn describe(admin: &Admin) -> BackupEncryption {
-    let record = match admin.shared.key.get() {
+    let record = match admin.backup_key.get() {
         Ok(record) => record,
         Err(why) => {
             return BackupEncryption {
@@ -139,7 +84,7 @@ pub(crate) fn describe(admin: &Admin) -> BackupEncryption {
             };
         }
     };
-    let holders = share::key_holders(&admin.shared.share.roster());
+    let holders = share::key_holders(&admin.share.roster());
     let trouble = match KeyRecord::next(record.as_ref(), &holders, Cause::Files, 0) {
         Ok(None) => None,
         Ok(Some(_)) => Some(
@@ -164,7 +109,7 @@ pub(crate) fn describe(admin: &Admin) -> BackupEncryption {
 
 /// A notice if restores to the present time take plain files, although a key is active.
 pub(crate) fn accepts_forgeries(admin: &Admin) -> Option<String> {
-    admin.shared.key.record()?.active()?;
+    admin.backup_key.record()?.active()?;
     let until = admin.options.accept_plain_until?;
     (until > admin.now_millis()).then(|| {
         "--backup-accept-plain-until is in the future, so new backups can be forged: take the time from `minidynamo backup key list`.".to_owned()

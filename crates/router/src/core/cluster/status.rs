@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use api::Error;
@@ -13,6 +14,7 @@ use model::{ClusterId, CollectTree as _, Level, NodeId, RouterId, Table, TableNa
 use tokio::time::{Instant, timeout_at};
 
 use super::disks;
+use super::last_used;
 use super::links;
 use super::list_nodes::NodeReport;
 use super::maintenance;
@@ -23,15 +25,15 @@ use super::splits::{self, SplitCounts};
 use super::survey::{Survey, Surveys};
 use super::upgrade;
 use super::zones::{self, Home};
-use crate::core::access::last_used;
 use crate::core::admin::Admin;
 use crate::core::background::encryption::{self, BackupEncryption};
 use crate::core::background::report::{self, TableBackups};
 use crate::core::background::share::{self, read_controller};
-use crate::core::background::trigger_health::{self, TriggerHealth};
+use crate::core::background::trigger_health;
 use crate::core::data_nodes::describe::Answers;
 use crate::core::directory::{Snapshot, nodes_of, read, unavailable};
 use crate::core::placement::{Cluster, too_many_away};
+use crate::core::reporter::triggers::TriggerHealth;
 use crate::core::session::Session;
 use crate::core::tables::held_names;
 use crate::core::tables::quarantined::{by_table, table_of};
@@ -196,7 +198,7 @@ fn refresh_own_record(admin: &Admin, cluster: &mut Processes, security: RouterSe
 }
 
 fn backup_encryption(admin: &Admin) -> Option<BackupEncryption> {
-    let has_backups = admin.shared.mark.path.lock().is_some();
+    let has_backups = admin.reports.has_store_mark.load(Ordering::Relaxed);
     Some(encryption::describe(admin)).filter(|it| has_backups || it.state != "none")
 }
 

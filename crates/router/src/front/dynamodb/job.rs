@@ -16,7 +16,7 @@ use transfer::s3;
 use super::Service;
 use super::error::Failure;
 use crate::core::admin::Admin;
-use crate::core::background::backoff::DEFAULT_BACKOFF;
+use crate::core::backoff::DEFAULT_BACKOFF;
 use crate::core::database::call::Call;
 use crate::work::jobs::bucket::cant_encrypt;
 use crate::work::jobs::record::{self, Added, MAX_RUNNING};
@@ -36,9 +36,7 @@ impl Service {
         sources: &[Need],
         call: Call<'_>,
     ) -> Result<Job, Failure> {
-        let admin = self
-            .database
-            .admin(call, Some(&new.table), Right::Operator)?;
+        let admin = &self.backup_admin(call, Some(&new.table), Right::Operator)?;
         check_encryption(admin, &mut new);
         if let Some(unsupported) = new.unsupported.take() {
             // No job has such parameters, so a known token was used with others.

@@ -14,9 +14,8 @@ use futures::future::try_join_all;
 use model::{ArchiveId, ClusterId, CollectTree as _, TableId, TableState};
 use tokio::time::Instant;
 
-use super::catalog::{self, Backup, State};
-use super::{Error, cataloguer, own_cluster, record, repository};
-use crate::core::admin::Admin;
+use super::describe::{self, Backup, State};
+use super::{BackupAdmin, Error, cataloguer, own_cluster, record, repository};
 
 /// How many folders are read at a time.
 const AT_ONCE: usize = 16;
@@ -24,7 +23,7 @@ const AT_ONCE: usize = 16;
 const PAGE_ENTRIES: usize = 100;
 
 struct Survey<'a> {
-    admin: &'a Admin,
+    admin: &'a BackupAdmin,
     repository: Repository,
     request: Request,
     backup_name: Option<&'a str>,
@@ -42,7 +41,7 @@ struct Found {
 
 /// The next page. It ends soon after `until`, also if it is not full. The caller checks the rights.
 pub(crate) async fn page(
-    admin: &Admin,
+    admin: &BackupAdmin,
     request: Request,
     backup_name: Option<&str>,
     until: Instant,
@@ -90,7 +89,7 @@ pub(crate) async fn page(
 
 /// A plain catalogue counts like a backup of the time at which it was written.
 async fn catalogue(
-    admin: &Admin,
+    admin: &BackupAdmin,
     repository: &Repository,
     cluster: ClusterId,
 ) -> Result<Option<Keyed<Arc<Catalogue>>>, backup::Error> {
@@ -259,7 +258,7 @@ impl Survey<'_> {
             let mut may_have_newer = !histories.is_empty();
             let mut found = None;
             for id in backups.into_iter().rev() {
-                match catalog::read(self.admin, &self.repository.folder(id), &|_, _| true).await? {
+                match describe::read(self.admin, &self.repository.folder(id), &|_, _| true).await? {
                     Some(it) if is_available(&it) && catalogue.has_left_behind(id, &it.info) => {
                         found = Some(it);
                         break;
@@ -354,7 +353,7 @@ impl Survey<'_> {
         let mut doubtful = None;
         for id in histories {
             let folder = self.repository.folder(id);
-            let Some(history) = catalog::read(self.admin, &folder, &|_, _| true).await? else {
+            let Some(history) = describe::read(self.admin, &folder, &|_, _| true).await? else {
                 continue;
             };
             // A catalogue knows only the histories that go on.
@@ -372,7 +371,7 @@ impl Survey<'_> {
                     && (is_newest || self.has_name(info.name.as_deref()))
             };
             let backup =
-                match catalog::read(self.admin, &self.repository.folder(id), &is_wanted).await {
+                match describe::read(self.admin, &self.repository.folder(id), &is_wanted).await {
                     Ok(Some(backup)) => backup,
                     Ok(None) => continue,
                     Err(Error::Archive(error)) if error.is_about_file() => continue,

@@ -19,9 +19,9 @@ use watchdog::tasks::surviving;
 use super::record::{Known, State, Trigger, read_usable};
 use super::{Triggers, runner};
 use crate::core::admin::Admin;
-use crate::core::background::backoff::DEFAULT_BACKOFF;
 use crate::core::background::shards::AT_ONCE;
 use crate::core::background::{share, trigger_health};
+use crate::core::backoff::DEFAULT_BACKOFF;
 use crate::core::database::Database;
 use crate::core::session::Session;
 
@@ -35,7 +35,7 @@ struct Task {
 pub(crate) async fn run(database: &Arc<Database>, shared: &Arc<Triggers>, session: &Arc<Session>) {
     let (admin, store) = (database.own_admin(), &*session.store);
     let mut watch = share::watch(store, &Node::Triggers).await;
-    let mut roster = admin.shared.share.roster_changes();
+    let mut roster = admin.share.roster_changes();
     let (mut tasks, mut running) = (JoinSet::new(), BTreeMap::<String, Task>::new());
     let mut permits = shared.steering.permit.subscribe();
     let mut change = Some(Change::Everything);

@@ -17,7 +17,7 @@ use coordination::{Coordination, CreateMode, registry};
 use model::CollectTree as _;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::keyring::Keyring;
+use crate::core::access::keyring::Keyring;
 use crate::core::admin::Admin;
 use crate::core::directory::unavailable;
 
@@ -72,7 +72,7 @@ async fn follow(admin: &Admin, keyring: &Keyring, store: &dyn Coordination) -> S
     loop {
         let stored = load(keyring, store).await?;
         // The router's record confirms them.
-        admin.shared.share.abilities_changed.notify_one();
+        admin.share.abilities_changed.notify_one();
         for lost in keyring.revoked().difference(&stored) {
             add(store, lost).await?;
         }

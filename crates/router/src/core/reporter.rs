@@ -1,4 +1,7 @@
-//! Notes why this router's work waits. The module `report` publishes that.
+//! Notes why this router's work waits. The module [`report`](crate::core::background::report)
+//! publishes that.
+
+pub(crate) mod triggers;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -11,8 +14,8 @@ use model::TableId;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
-use super::backoff::DEFAULT_BACKOFF;
-use super::trigger_health::{Gauges, TriggerReport};
+use self::triggers::{Gauges, TriggerReport};
+use crate::core::backoff::DEFAULT_BACKOFF;
 
 /// The record names this many troubles of each kind, of at most this many characters. So it fits
 /// into a znode.
@@ -54,6 +57,10 @@ pub(crate) struct Reports {
     pub(super) restorable: Mutex<BTreeMap<TableId, u64>>,
     /// See [`BackupsRecord::backed_up`]. Only the router of the schedule has these.
     pub(crate) backed_up: Mutex<BTreeMap<TableId, u64>>,
+    /// Whether this router has read the mark of the cluster's backup store.
+    pub(crate) has_store_mark: AtomicBool,
+    /// Why this router can't use the backup store.
+    pub(crate) store_trouble: Mutex<Option<String>>,
     troubles: Mutex<BTreeMap<Key, (Instant, String)>>,
     pub(crate) splits: Mutex<Splits>,
     /// All triggers of the cluster, by their UUIDs.
