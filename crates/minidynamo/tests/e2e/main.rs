@@ -23,6 +23,7 @@ mod global_tables;
 mod half_alive;
 mod home;
 mod import;
+mod interface;
 mod laptop;
 mod large_values;
 mod leases;
