@@ -22,7 +22,7 @@ GROUPS = {
     ],
     "system": [
         "storage/storage power::",
-        f"minidynamo/e2e ({AS_USER}|half_alive|laptop|migrate|terminal|transaction_edges|upgrade)::",
+        f"minidynamo/e2e ({AS_USER}|half_alive|interface|laptop|migrate|terminal|transaction_edges|upgrade)::",
     ],
     "clients": [f"minidynamo/e2e ({AS_USER})::"],
     "runners": ["minidynamo/e2e (drill|policies|runners)::"],
