@@ -96,8 +96,8 @@ pub(crate) fn one(arguments: &Arguments, seed: u64) -> RunResult {
 }
 
 fn child(arguments: &Arguments, seed: u64, scenario: &str) -> Result<Report, String> {
-    let program = std::env::current_exe().map_err(|error| error.to_string())?;
-    let mut command = Command::new(program);
+    // This path leads to the running binary, also after a build has replaced its file.
+    let mut command = Command::new("/proc/self/exe");
     command.args(["--one", "--from", &seed.to_string(), "--scenario", scenario]);
     if let Some(mutant) = &arguments.mutant {
         command.args(["--mutant", mutant]);

@@ -14,6 +14,8 @@ impl Directory {
         let thread = std::thread::current();
         let test = thread.name().unwrap_or("test").replace("::", "-");
         let parent = env!("CARGO_TARGET_TMPDIR");
+        // `scripts/test --failed` runs without the build that made it.
+        fs::create_dir_all(parent).unwrap();
         let root = tempfile::Builder::new()
             .prefix(&format!("{test}-"))
             .tempdir_in(parent)
