@@ -118,3 +118,10 @@ def test_unit_tests_without_other_programs_start_first():
         "minidynamo/e2e dev::short": 0,
     }
     assert sorted(reversed(seconds), key=lambda it: needs.place_in_queue(it, seconds[it])) == list(seconds)
+
+
+@pytest.mark.parametrize("stage", ["", "none", "tidy scripts", "tidy\n"])
+def test_ci_refuses_what_is_no_stage(stage):
+    ended = subprocess.run([SCRIPTS.parent / ".ci/run", stage], capture_output=True, text=True, timeout=60)
+    assert ended.returncode == 2
+    assert ended.stderr.startswith("there is no stage ") and ended.stderr.count("\n") == 1
