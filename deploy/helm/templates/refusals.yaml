@@ -15,7 +15,7 @@
 {{- fail "backups.keysSecret needs a backup store: set backups.store or backups.claim" }}
 {{- end }}
 {{- if has (get .Values.server.env "MINIDYNAMO_COMPATIBLE_WITH") (list "0.4.0" "0.5.0") }}
-{{- fail "an earlier release can't read encrypted backups: remove backups.keysSecret, or finish the upgrade by removing MINIDYNAMO_COMPATIBLE_WITH" }}
+{{- fail "an earlier release can't read encrypted backups: remove backups.keysSecret, or set MINIDYNAMO_COMPATIBLE_WITH to 0.6.0, which closes only the way back to older releases" }}
 {{- end }}
 {{- end }}
 

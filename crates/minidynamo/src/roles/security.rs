@@ -349,7 +349,7 @@ impl Security {
 fn load_backup_keys(path: PathBuf) -> Result<(PathBuf, Arc<BackupKeyring>), Failure> {
     if compatibility::level()? < Level::BACKUP_KEYS {
         return Err(Failure::usage(format!(
-            "an earlier release can't read encrypted backups: remove --backup-keys, or finish the upgrade by removing {COMPATIBLE_WITH}"
+            "an earlier release can't read encrypted backups: remove --backup-keys, or set {COMPATIBLE_WITH} to 0.6.0, which closes only the way back to older releases"
         )));
     }
     let keyring = BackupKeyring::default();

@@ -202,4 +202,5 @@ async fn a_server_that_keeps_the_way_back_to_0_5_0_refuses_keys() {
     dev.spawn();
     assert_eq!(dev.wait_end(WITHIN).await.code(), Some(2));
     assert!(dev.stderr().contains("can't read encrypted backups"));
+    assert!(dev.stderr().contains("COMPATIBLE_WITH to 0.6.0"));
 }
