@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use coordination::embedded::Embedded;
 use coordination::records::{LiveNodeRecord, MemberRecord, NameRecord, Record as _, RouterRecord};
 use coordination::registry::{
     Creation, Election, Error, Versioned, confirm_destroyed, create_table, find_table, initialise,
@@ -15,13 +14,11 @@ use coordination::registry::{
     sweep_tombstones,
 };
 use coordination::tree::Node;
-use coordination::{ANY_VERSION, Coordination, CreateMode, SharedCoordination};
+use coordination::{ANY_VERSION, Coordination, CreateMode};
 use model::{NodeId, RouterId, Table, TableId, TableState};
 use tokio::time::timeout;
-use zookeeper::testing::SharedServer;
-use zookeeper::{ConnectOptions, ZooKeeper};
 
-use crate::support::register_member;
+use crate::support::{on_both, register_member};
 
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Text that is not JSON, JSON of the wrong shape, a newer format, no data, and a long non-text
@@ -33,22 +30,6 @@ const GARBAGE: [&[u8]; 5] = [
     b"",
     &[0xff; 4096],
 ];
-
-/// Runs a test on an initialised store of each kind.
-async fn on_both<F: Future<Output = ()>>(test: impl Fn(SharedCoordination) -> F) {
-    let directory = tempfile::tempdir().unwrap();
-    let embedded = Embedded::open(directory.path()).unwrap().session();
-    initialise(&*embedded).await.unwrap();
-    test(embedded).await;
-    if zookeeper::testing::is_missing() {
-        return;
-    }
-    let server = SharedServer::join().await;
-    let options = ConnectOptions::new(server.empty_tree());
-    let zookeeper = Arc::new(ZooKeeper::connect(options).await.unwrap());
-    initialise(&*zookeeper).await.unwrap();
-    test(zookeeper).await;
-}
 
 fn table(id: u64, name: &str) -> Table {
     let nodes = vec![NodeId(1), NodeId(2), NodeId(3)];

@@ -1,6 +1,5 @@
 //! The transaction ledger and combined writes, on both stores.
 
-use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -22,24 +21,8 @@ use locks::watch;
 use model::{Decision, Key, Participant, RouterId, TableId, Timestamp, TransactionId};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
-use zookeeper::testing::SharedServer;
-use zookeeper::{ConnectOptions, ZooKeeper};
 
-/// Runs a test on an initialised store of each kind.
-async fn on_both<F: Future<Output = ()>>(test: impl Fn(SharedCoordination) -> F) {
-    let directory = tempfile::tempdir().unwrap();
-    let embedded = Embedded::open(directory.path()).unwrap().session();
-    initialise(&*embedded).await.unwrap();
-    test(embedded).await;
-    if zookeeper::testing::is_missing() {
-        return;
-    }
-    let server = SharedServer::join().await;
-    let options = ConnectOptions::new(server.empty_tree());
-    let zookeeper = Arc::new(ZooKeeper::connect(options).await.unwrap());
-    initialise(&*zookeeper).await.unwrap();
-    test(zookeeper).await;
-}
+use crate::support::on_both;
 
 fn entry() -> EntryRecord {
     EntryRecord {

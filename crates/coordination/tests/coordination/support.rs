@@ -1,16 +1,35 @@
-//! A store that loses answers at chosen points.
+//! The stores of the tests: both real kinds, and one that loses answers at chosen points.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
+use coordination::embedded::Embedded;
 use coordination::records::MemberRecord;
 use coordination::registry;
 use coordination::{
     Coordination, Error, MultiOp, MultiOpResult, SessionState, SharedCoordination, Watch, Znode,
 };
 use locks::watch;
+use zookeeper::testing::SharedServer;
+use zookeeper::{ConnectOptions, ZooKeeper};
+
+/// Runs a test on an initialised store of each kind.
+pub(crate) async fn on_both<F: Future<Output = ()>>(test: impl Fn(SharedCoordination) -> F) {
+    let directory = tempfile::tempdir().unwrap();
+    let embedded = Embedded::open(directory.path()).unwrap().session();
+    registry::initialise(&*embedded).await.unwrap();
+    test(embedded).await;
+    if zookeeper::testing::is_missing() {
+        return;
+    }
+    let server = SharedServer::join().await;
+    let options = ConnectOptions::new(server.empty_tree());
+    let zookeeper = Arc::new(ZooKeeper::connect(options).await.unwrap());
+    registry::initialise(&*zookeeper).await.unwrap();
+    test(zookeeper).await;
+}
 
 /// The fate of one write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
