@@ -210,8 +210,8 @@ def test_backups_need_no_keys(secret: str | None) -> None:
     ("setting", "cause"),
     [
         ("backups.claim=", "needs a backup store"),
-        ("server.env.MINIDYNAMO_COMPATIBLE_WITH=0.4.0", "finish the upgrade"),
-        ("server.env.MINIDYNAMO_COMPATIBLE_WITH=0.5.0", "finish the upgrade"),
+        ("server.env.MINIDYNAMO_COMPATIBLE_WITH=0.4.0", "COMPATIBLE_WITH to 0.6.0"),
+        ("server.env.MINIDYNAMO_COMPATIBLE_WITH=0.5.0", "COMPATIBLE_WITH to 0.6.0"),
     ],
 )
 def test_backup_keys_are_refused_where_no_server_would_start(setting: str, cause: str) -> None:
