@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from . import shared_build
+from .shared_build import PRODUCT, TIDY, SharedBuild
 
 # The programs that tests run lie in the checkout, where scripts find them after a run.
 PROGRAMS = Path("target/tested")
@@ -73,27 +73,29 @@ def flags_for(targets: list[Target]) -> list[str]:
 
 
 def build(targets: list[Target], is_optimised: bool) -> Build:
-    shared_build.enter()
-    selections = []
-    # These need none of the product, so they don't wait for the features that it asks of their dependencies.
+    messages = []
     if tidy := [it for it in targets if it.stage == "tidy"]:
-        selections.append(flags_for(tidy))
-    # With this crate, each selection gets the features of the whole workspace: see its manifest.
+        messages += compile_tests(TIDY, flags_for(tidy), is_optimised)
     if others := [it for it in targets if it.stage != "tidy"]:
-        selections.append([*flags_for(others), "--package=features"])
+        # With this crate, each selection gets the features of the whole workspace: see its manifest.
+        messages += compile_tests(PRODUCT, [*flags_for(others), "--package=features"], is_optimised)
 
     built = Build(tests={}, programs={})
-    variables = shared_build.variables(is_incremental=not is_optimised, is_optimised=is_optimised)
-    for flags in selections:
-        arguments = ["test", "--no-run", "--message-format=json-render-diagnostics", *flags]
-        messages = cargo(*arguments, folder=shared_build.source(), variables=variables)
-        for message in (it for it in messages if it.get("executable")):
-            target = Target.of(message["manifest_path"], message["target"])
-            if message["profile"]["test"]:
-                built.tests[str(target)] = message["executable"]
-            else:
-                built.programs[target.name] = copy_into(PROGRAMS, message["executable"])
+    for message in (it for it in messages if it.get("executable")):
+        target = Target.of(message["manifest_path"], message["target"])
+        if message["profile"]["test"]:
+            built.tests[str(target)] = message["executable"]
+        else:
+            built.programs[target.name] = copy_into(PROGRAMS, message["executable"])
     return built
+
+
+def compile_tests(shared: SharedBuild, flags: list[str], is_optimised: bool) -> list[Any]:
+    """Returns cargo's messages."""
+    shared.enter()
+    variables = shared.variables(is_incremental=not is_optimised, is_optimised=is_optimised)
+    arguments = ["test", "--no-run", "--message-format=json-render-diagnostics", *flags]
+    return cargo(*arguments, folder=shared.source, variables=variables)
 
 
 def copy_into(folder: Path, binary: str) -> str:

@@ -7,7 +7,6 @@ tell the truth, and cargo itself knows what each crate reads.
 """
 
 import fcntl
-import functools
 import os
 import shutil
 import subprocess
@@ -20,65 +19,66 @@ WRAPPER = Path("scripts/optimising-rustc")
 HEAD = Path(".git/HEAD")
 
 
-def folder() -> Path:
-    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
-    parent = Path(os.environ.get("CARGO_BUILD_BUILD_DIR") or cache / "minidynamo/build")
-    # Plain cargo may use the parent, and goes by the times of a checkout.
-    return parent.absolute() / "shared"
+class SharedBuild:
+    """A copy of the checkout, cargo's output for it, and a lock for both."""
+
+    def __init__(self, name: str) -> None:
+        cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
+        # Plain cargo may use this folder itself, and goes by the times of a checkout.
+        parent = Path(os.environ.get("CARGO_BUILD_BUILD_DIR") or cache / "minidynamo/build")
+        self.folder = parent.absolute() / name
+        # The copy, in which cargo runs.
+        self.source = self.folder / "source"
+        self.lock: IO[str] | None = None
+
+    def variables(self, is_incremental: bool, is_optimised: bool = False) -> dict[str, str]:
+        """Cargo's environment. The kinds of builds differ only in our crates, so they share the dependencies."""
+        output = str(self.folder / "target")
+        chosen = {"CARGO_TARGET_DIR": output, "CARGO_BUILD_BUILD_DIR": output}
+        if not is_incremental:
+            # For a build of everything, these only cost time. A panic still names its line.
+            chosen |= {"CARGO_INCREMENTAL": "0", "CARGO_PROFILE_DEV_DEBUG": "false"}
+        if is_optimised:
+            chosen["RUSTC_WORKSPACE_WRAPPER"] = str(self.source / WRAPPER)
+        return os.environ | chosen
+
+    def enter(self) -> None:
+        """Gives the build to this process until it ends, and makes the copy equal to the working directory."""
+        if self.lock:
+            return
+        self.source.mkdir(parents=True, exist_ok=True)
+        self.lock = (self.folder / "lock").open("w")
+        try:
+            fcntl.flock(self.lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            print(f"Waiting for another run that uses {self.folder}", file=sys.stderr, flush=True)
+            fcntl.flock(self.lock, fcntl.LOCK_EX)
+        self.update(Path())
+
+    def update(self, checkout: Path) -> None:
+        copy = self.source
+        names = set(files_of(checkout))
+        remove_others(copy, names)
+        for name in names - {WRAPPER}:
+            if differs(checkout / name, copy / name):
+                replace(checkout / name, copy / name)
+
+        # Cargo does not notice these two changes. They come after the cleaning, so a run that is killed repeats it.
+        commit = git(checkout, "rev-parse", "--verify", "HEAD")
+        has_new_wrapper = differs(checkout / WRAPPER, copy / WRAPPER)
+        has_first_commit = commit is not None and not (copy / HEAD).exists()
+        if has_new_wrapper or has_first_commit:
+            clean = ["cargo", "clean", "--quiet", "--locked", "--workspace"]
+            if subprocess.run(clean, cwd=copy, env=self.variables(is_incremental=False)).returncode != 0:
+                sys.exit(1)
+        if has_new_wrapper:
+            replace(checkout / WRAPPER, copy / WRAPPER)
+        set_commit(copy, commit)
 
 
-def source() -> Path:
-    """The copy, in which cargo runs."""
-    return folder() / "source"
-
-
-def variables(is_incremental: bool, is_optimised: bool = False) -> dict[str, str]:
-    """Cargo's environment. The kinds of builds differ only in our crates, so they share the dependencies."""
-    output = str(folder() / "target")
-    chosen = {"CARGO_TARGET_DIR": output, "CARGO_BUILD_BUILD_DIR": output}
-    if not is_incremental:
-        # For a build of everything, these only cost time. A panic still names its line.
-        chosen |= {"CARGO_INCREMENTAL": "0", "CARGO_PROFILE_DEV_DEBUG": "false"}
-    if is_optimised:
-        chosen["RUSTC_WORKSPACE_WRAPPER"] = str(source() / WRAPPER)
-    return os.environ | chosen
-
-
-@functools.cache
-def enter() -> IO[str]:
-    """Gives the build to this process until it ends, and makes the copy equal to the working directory.
-
-    Returns the open lock, which the cache keeps alive.
-    """
-    source().mkdir(parents=True, exist_ok=True)
-    lock = (folder() / "lock").open("w")
-    try:
-        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        print(f"Waiting for another run that uses {folder()}", file=sys.stderr, flush=True)
-        fcntl.flock(lock, fcntl.LOCK_EX)
-    update(Path(), source())
-    return lock
-
-
-def update(checkout: Path, copy: Path) -> None:
-    names = set(files_of(checkout))
-    remove_others(copy, names)
-    for name in names - {WRAPPER}:
-        if differs(checkout / name, copy / name):
-            replace(checkout / name, copy / name)
-
-    # Cargo does not notice these two changes. They come after the cleaning, so a run that is killed repeats it.
-    commit = git(checkout, "rev-parse", "--verify", "HEAD")
-    has_new_wrapper = differs(checkout / WRAPPER, copy / WRAPPER)
-    has_first_commit = commit is not None and not (copy / HEAD).exists()
-    if has_new_wrapper or has_first_commit:
-        clean = ["cargo", "clean", "--quiet", "--locked", "--workspace"]
-        if subprocess.run(clean, cwd=copy, env=variables(is_incremental=False)).returncode != 0:
-            sys.exit(1)
-    if has_new_wrapper:
-        replace(checkout / WRAPPER, copy / WRAPPER)
-    set_commit(copy, commit)
+PRODUCT = SharedBuild("shared")
+# The checks of text neither wait for a run of other tests, nor rewrite files in its copy.
+TIDY = SharedBuild("tidy")
 
 
 def git(checkout: Path, *arguments: str) -> bytes | None:

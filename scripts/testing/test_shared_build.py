@@ -40,12 +40,16 @@ def commit(checkout):
     git(checkout, "commit", "--quiet", "--allow-empty", "--message=a")
 
 
+def build():
+    return shared_build.SharedBuild("test")
+
+
 def compiled(checkout):
     """Builds the checkout. Returns the crates that were not fresh."""
-    shared_build.update(checkout, shared_build.source())
+    build().update(checkout)
     command = ["cargo", "build", "--locked", "--message-format=json"]
-    variables = shared_build.variables(is_incremental=False, is_optimised=True)
-    messages = map(json.loads, subprocess.check_output(command, cwd=shared_build.source(), env=variables).splitlines())
+    variables = build().variables(is_incremental=False, is_optimised=True)
+    messages = map(json.loads, subprocess.check_output(command, cwd=build().source, env=variables).splitlines())
     return {Path(it["manifest_path"]).parent.name for it in messages if it.get("fresh") is False}
 
 
@@ -106,9 +110,9 @@ def test_a_file_and_a_folder_can_change_places(checkout):
     (checkout / "docs/other.txt/inner").write_text("two")
     shutil.rmtree(checkout / "proto")
     (checkout / "proto").write_text("three")
-    shared_build.update(checkout, shared_build.source())
-    assert (shared_build.source() / "docs/other.txt/inner").read_text() == "two"
-    assert (shared_build.source() / "proto").read_text() == "three"
+    build().update(checkout)
+    assert (build().source / "docs/other.txt/inner").read_text() == "two"
+    assert (build().source / "proto").read_text() == "three"
 
 
 def test_the_copy_names_the_commit_of_the_checkout(checkout):
@@ -116,7 +120,7 @@ def test_the_copy_names_the_commit_of_the_checkout(checkout):
     for crates in ALL, set():
         commit(checkout)
         assert compiled(checkout) == crates
-        assert git(shared_build.source(), "rev-parse", "HEAD") == git(checkout, "rev-parse", "HEAD")
+        assert git(build().source, "rev-parse", "HEAD") == git(checkout, "rev-parse", "HEAD")
     shutil.rmtree(checkout / ".git")
     compiled(checkout)
-    assert shared_build.git(shared_build.source(), "rev-parse", "HEAD") is None
+    assert shared_build.git(build().source, "rev-parse", "HEAD") is None
