@@ -63,7 +63,7 @@ impl BackupArn {
         Self::of_member(request, "BackupArn")?.ok_or_else(invalid_arn)
     }
 
-    fn of_member(request: &Json<'_>, name: &str) -> Result<Option<Self>, Error> {
+    pub(crate) fn of_member(request: &Json<'_>, name: &str) -> Result<Option<Self>, Error> {
         let mut constraints = Constraints::default();
         let text = constraints.text(&Member::request(request), name, 37..=1024, str::len)?;
         constraints.check()?;

@@ -15,6 +15,11 @@ pub fn write(item: &[u8], out: &mut Vec<u8>) {
     items::json::write(item, out);
 }
 
+/// Reads attributes. It does not check their size.
+pub fn read(json: &Json<'_>) -> Result<EncodedItem, Error> {
+    attribute::parse_item(json)
+}
+
 /// Reads an item of a table with these key attributes. It does not check the item's size.
 pub fn parse(json: &Json<'_>, schema: &KeySchema) -> Result<(Key, EncodedItem), Error> {
     let item = attribute::parse_item(json)?;

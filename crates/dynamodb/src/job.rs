@@ -15,6 +15,7 @@ use model::job::{BucketEncryption, Job, JobId};
 use model::{Action, Condition, Key, Level, Table, TableName, Write, limits};
 use serde_json::{Map, Value};
 
+use crate::backup::BackupArn;
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
 use crate::table::CreateTable;
@@ -143,6 +144,8 @@ pub struct NewJob {
     pub is_ion: bool,
     pub encryption: Option<BucketEncryption>,
     pub period: Option<WantedPeriod>,
+    /// The history that `BeginChanges` names in place of a table.
+    pub history: Option<BackupArn>,
     pub is_csv: bool,
     pub is_wide: bool,
     /// The level that the cluster needs for it, apart from its [options](Self::has_options).
@@ -168,6 +171,7 @@ impl NewJob {
             is_ion: false,
             encryption: None,
             period: None,
+            history: None,
             is_csv: false,
             is_wide: false,
             level,

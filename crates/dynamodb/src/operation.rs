@@ -86,6 +86,7 @@ operations! {
     ListStreams,
     ListTables,
     ListTagsOfResource,
+    PatchItem,
     PutItem,
     PutResourcePolicy,
     Query,
@@ -157,7 +158,11 @@ impl OperationName {
     pub fn is_own(self) -> bool {
         matches!(
             self,
-            Self::BeginChanges | Self::EndChanges | Self::GetChanges | Self::ReplaceItem
+            Self::BeginChanges
+                | Self::EndChanges
+                | Self::GetChanges
+                | Self::PatchItem
+                | Self::ReplaceItem
         )
     }
 
@@ -212,6 +217,7 @@ impl OperationName {
             | Self::TransactGetItems => Right::Read,
             Self::BatchWriteItem
             | Self::DeleteItem
+            | Self::PatchItem
             | Self::PutItem
             | Self::ReplaceItem
             | Self::TransactWriteItems

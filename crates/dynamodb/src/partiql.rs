@@ -9,9 +9,11 @@
 
 pub mod advice;
 mod batch;
+mod bulk;
 mod columns;
 mod condition;
 mod execute;
+mod filter;
 mod item;
 mod literal;
 mod next_token;
@@ -27,8 +29,9 @@ mod transaction;
 mod update;
 
 pub use batch::{BatchExecuteStatement, ItemPlan, Outcome};
-pub use condition::Filter;
+pub use bulk::BulkStatement;
 pub use execute::ExecuteStatement;
+pub use filter::{Filter, UnseenNames};
 pub use item::Lookup;
 pub(crate) use reach::Verb;
 pub use select::{Read, Selection};

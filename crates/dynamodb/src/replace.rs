@@ -1,62 +1,141 @@
-//! `ReplaceItem`, our own operation behind `minidynamo undo`.
+//! `ReplaceItem` and `PatchItem`, our own operations behind `minidynamo undo`, `apply` and `bulk`.
 //!
-//! No expression can say "the whole item is unchanged". So the router reads the item, compares it, and
-//! writes on condition that the item still has the version that it has read.
+//! No expression can say "the whole item is unchanged". So for `ReplaceItem`, the router reads the
+//! item, compares it, and writes on condition that the item still has the version that it has read.
+//!
+//! `PatchItem` changes only some [paths], on a condition that covers only these. So writes to other
+//! attributes don't hold it up. The router reads the item only to explain a failed condition. A
+//! patch that is too large for a condition goes the way of `ReplaceItem`.
+//!
+//! Values can't show whose write has changed an item. So a request may name its [`RequestId`]. Its
+//! shard then applies it once, and tells a repetition what became of the first attempt.
 
-use items::{EncodedItem, KeySchema, Program};
-use model::{Condition, Consistency, Image, Table, TableName, VersionedValue, Write, limits};
+mod patch;
+pub mod paths;
 
+use items::{EncodedItem, KeySchema, Program, UpdateError};
+use model::{
+    Action, Condition, Consistency, Image, RequestId, Table, TableName, VersionedValue, Write,
+    limits,
+};
+use serde::{Deserialize, Serialize};
+
+use self::patch::Patch;
 use crate::cost::Wanted;
 use crate::json::Json;
 use crate::read::GetItem;
 use crate::write::{Change, WriteItem};
 use crate::{Error, Exception, attribute, job, key, member, table, table_name};
 
-/// The request. A missing `ExpectedItem` or `Item` stands for "no item".
+/// No item has this version.
+pub const NEVER: Condition = Condition::VersionIs(u64::MAX);
+
+/// A request of either operation.
 #[derive(Debug, Clone)]
 pub struct ReplaceItem {
-    /// Policies judge it as this read and this write.
+    /// Policies judge a whole item as this read and this write, and a patch as the write alone.
     pub(crate) get: GetItem,
     pub(crate) write: WriteItem,
     table_id: String,
-    expected: Option<EncodedItem>,
-    /// The wanted item could be a plain value of gRPC.
-    is_plain_value: bool,
-    /// It also replaces an item that differs from the expected one.
-    overwrites: bool,
+    extent: Extent,
     /// It only says what it would do.
     pub is_dry_run: bool,
+    /// The identity of all its attempts.
+    pub id: Option<RequestId>,
+    /// An earlier attempt with this identity may have been applied.
+    pub is_repeated: bool,
+}
+
+/// How much of the item a request compares and writes.
+#[derive(Debug, Clone)]
+enum Extent {
+    Whole {
+        /// `None` stands for "no item".
+        expected: Option<EncodedItem>,
+        /// The wanted item could be a plain value of gRPC.
+        is_plain_value: bool,
+        /// It also replaces an item that differs from the expected one.
+        overwrites: bool,
+    },
+    Paths(Patch),
+}
+
+/// What has become of a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum Outcome {
+    /// It has written, or a dry run would.
+    Replaced,
+    /// The item has the wanted values.
+    Unchanged,
+    /// The item has neither the expected values nor the wanted ones.
+    Conflict,
+}
+
+/// The body of the response.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Response {
+    /// What has become of the request.
+    pub outcome: Outcome,
+    /// The router's clock, if the request has an identity. Identities need the cluster's time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub now_millis: Option<u64>,
 }
 
 /// What to do with the item that was read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// It equals the wanted item.
-    Unchanged,
-    /// It equals neither item.
-    Conflict,
-    /// Write on this condition.
-    Replace(Condition),
+    /// Nothing, for this reason.
+    Leave(Outcome),
+    /// This write, whose condition is that the item has not changed since.
+    Replace(Write),
 }
 
 impl ReplaceItem {
-    /// Reads the request.
-    pub fn parse(request: &Json<'_>) -> Result<Self, Error> {
+    /// `ReplaceItem`. A missing `ExpectedItem` or `Item` stands for "no item".
+    pub fn whole(request: &Json<'_>) -> Result<Self, Error> {
         let item = |name| request.get(name).map(attribute::parse_item).transpose();
-        let flag =
-            |name| Ok::<_, Error>(request.get(name).map(Json::as_bool).transpose()? == Some(true));
-        let table = table_name::parse(request)?;
-        let key = attribute::parse_item(member::required(request, "Key")?)?;
         let wanted = item("Item")?;
         let is_plain_value = request
             .get("Item")
             .zip(wanted.as_ref())
             .is_some_and(|(json, it)| job::is_plain_value(json, it));
+        let extent = Extent::Whole {
+            expected: item("ExpectedItem")?,
+            is_plain_value,
+            overwrites: flag(request, "Overwrite")?,
+        };
+        let mut parsed = Self::deleting(request, extent)?;
+        if let Some(wanted) = wanted {
+            parsed.write.change = Change::Put;
+            parsed.write.item = wanted;
+        }
+        Ok(parsed)
+    }
+
+    /// `PatchItem`
+    pub fn patch(request: &Json<'_>) -> Result<Self, Error> {
+        let patch = Patch::parse(request, flag(request, "Overwrite")?)?;
+        let key = attribute::parse_item(member::required(request, "Key")?)?;
+        let condition = patch.condition(key.iter().next().map_or("", |(name, _)| name));
+        let update = patch.update();
+        let mut parsed = Self::deleting(request, Extent::Paths(patch))?;
+        parsed.write.change = Change::Update(update);
+        parsed.write.condition = condition;
+        Ok(parsed)
+    }
+
+    /// Reads what both operations have. Its write deletes the item.
+    fn deleting(request: &Json<'_>, extent: Extent) -> Result<Self, Error> {
+        let table = table_name::parse(request)?;
+        let key = attribute::parse_item(member::required(request, "Key")?)?;
+        let id = request.get("RequestId");
         Ok(Self {
             write: WriteItem {
                 table: table.clone(),
-                change: wanted.as_ref().map_or(Change::Delete, |_| Change::Put),
-                item: wanted.unwrap_or_else(|| key.clone()),
+                change: Change::Delete,
+                item: key.clone(),
                 condition: Program::default(),
                 image: Image::None,
                 return_failed: false,
@@ -70,10 +149,10 @@ impl ReplaceItem {
                 capacity: Wanted::default().capacity,
             },
             table_id: member::required(request, "TableId")?.as_str()?.to_owned(),
-            expected: item("ExpectedItem")?,
-            is_plain_value,
-            overwrites: flag("Overwrite")?,
-            is_dry_run: flag("DryRun")?,
+            extent,
+            is_dry_run: flag(request, "DryRun")?,
+            id: id.map(request_id).transpose()?,
+            is_repeated: id.map_or(Ok(false), |it| flag(it, "IsRepeated"))?,
         })
     }
 
@@ -82,7 +161,17 @@ impl ReplaceItem {
         &self.get.table
     }
 
-    /// The write without its condition. Fails unless the request fits this table.
+    pub(crate) fn is_patch(&self) -> bool {
+        matches!(self.extent, Extent::Paths(_))
+    }
+
+    /// Whether its [write](Self::write) has the whole condition, so that no read must come first.
+    pub fn needs_no_read(&self) -> bool {
+        matches!(&self.extent, Extent::Paths(patch) if patch.has_few_paths())
+            && self.write.condition.check_condition().is_ok()
+    }
+
+    /// The write. That of a whole item has no condition yet. Fails unless the request fits this table.
     pub fn write(&self, table: &Table) -> Result<Write, Error> {
         if table::uuid(table.id) != self.table_id {
             let message = format!(
@@ -92,15 +181,22 @@ impl ReplaceItem {
             return Err(Error::new(Exception::ResourceNotFound, message));
         }
         let schema = &table.settings.schema;
-        let may_be_larger = self.is_plain_value && *schema == KeySchema::plain();
+        let Extent::Whole {
+            expected,
+            is_plain_value,
+            ..
+        } = &self.extent
+        else {
+            return self.write.write(schema);
+        };
+        let may_be_larger = *is_plain_value && *schema == KeySchema::plain();
         if self.write.item.size() > limits::MAX_ITEM_BYTES && !may_be_larger {
             return Err(Error::validation(
                 "Item size has exceeded the maximum allowed size",
             ));
         }
         let write = self.write.write(schema)?;
-        let of_expected = self
-            .expected
+        let of_expected = expected
             .as_ref()
             .map(|it| key::of_item(it, schema))
             .transpose()?;
@@ -112,29 +208,68 @@ impl ReplaceItem {
         Ok(write)
     }
 
-    /// Compares values, not their text: equal items have equal encodings.
-    pub fn judge(&self, found: Option<&VersionedValue>) -> Verdict {
-        let is = |item: Option<&EncodedItem>| {
-            item.map(EncodedItem::as_bytes) == found.map(|it| &it.value)
+    /// Compares values, not their text: equal items have equal encodings. `write` is the request's.
+    pub fn judge(&self, write: &Write, found: Option<&VersionedValue>) -> Result<Verdict, Error> {
+        let present = found.map(|it| EncodedItem::from_bytes(it.value.clone()));
+        let action = match (&self.extent, &present) {
+            (Extent::Paths(_), None) => return Ok(Verdict::Leave(Outcome::Conflict)),
+            (Extent::Paths(patch), Some(present)) => match patch.apply(present)? {
+                Ok(item) if item.size() > limits::MAX_ITEM_BYTES => {
+                    return Err(Error::update_failed(UpdateError::TooLarge));
+                }
+                Ok(item) => Action::Put(item.into_bytes()),
+                Err(outcome) => return Ok(Verdict::Leave(outcome)),
+            },
+            (
+                Extent::Whole {
+                    expected,
+                    overwrites,
+                    ..
+                },
+                _,
+            ) => {
+                let wanted = Some(&self.write.item).filter(|_| self.write.change == Change::Put);
+                if present.as_ref() == wanted {
+                    return Ok(Verdict::Leave(Outcome::Unchanged));
+                }
+                if present != *expected && !overwrites {
+                    return Ok(Verdict::Leave(Outcome::Conflict));
+                }
+                write.action.clone()
+            }
         };
-        if is(Some(&self.write.item).filter(|_| self.write.change == Change::Put)) {
-            return Verdict::Unchanged;
-        }
-        if !is(self.expected.as_ref()) && !self.overwrites {
-            return Verdict::Conflict;
-        }
-        Verdict::Replace(found.map_or(Condition::NotExists, |it| Condition::VersionIs(it.version)))
+        Ok(Verdict::Replace(Write {
+            key: write.key.clone(),
+            action,
+            condition: found.map_or(Condition::NotExists, |it| Condition::VersionIs(it.version)),
+            returns: None,
+        }))
+    }
+
+    /// The body of the response.
+    pub fn response(&self, outcome: Outcome, now_millis: u64) -> Vec<u8> {
+        crate::body::to_json(&Response {
+            outcome,
+            now_millis: self.id.map(|_| now_millis),
+        })
     }
 }
 
-impl Verdict {
-    /// The response, once the write has succeeded.
-    pub fn response(&self) -> Vec<u8> {
-        let outcome = match self {
-            Self::Unchanged => "UNCHANGED",
-            Self::Conflict => "CONFLICT",
-            Self::Replace(_) => "REPLACED",
-        };
-        format!(r#"{{"Outcome":"{outcome}"}}"#).into_bytes()
-    }
+fn flag(request: &Json<'_>, name: &str) -> Result<bool, Error> {
+    Ok(request.get(name).map(Json::as_bool).transpose()? == Some(true))
+}
+
+fn request_id(id: &Json<'_>) -> Result<RequestId, Error> {
+    let token = u128::from_str_radix(member::required(id, "Token")?.as_str()?, 16);
+    let millis = member::required(id, "IssuedAtMillis")?.as_integer("Long")?;
+    let (Ok(token), Ok(issued_millis)) = (token, u64::try_from(millis)) else {
+        return Err(Error::validation(
+            "RequestId needs a Token of 32 hexadecimal digits, and IssuedAtMillis since 1970",
+        ));
+    };
+    Ok(RequestId {
+        issued_millis,
+        client: (token >> 64) as u64,
+        sequence: token as u64,
+    })
 }

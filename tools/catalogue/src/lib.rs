@@ -2164,6 +2164,18 @@ catalogue! {
         needs: "a write between the two",
         caught_by: Test("router"),
     }
+    ReplaceWithoutIdentity "replace-without-identity" {
+        mistake: "`ReplaceItem` and `PatchItem` ignore their `RequestId`.",
+        violates: "a repeated request is applied once",
+        needs: "a client that brings the expected value back between two attempts",
+        caught_by: Test("router"),
+    }
+    PatchWithoutCondition "patch-without-condition" {
+        mistake: "`PatchItem` writes whatever values its paths have.",
+        violates: "an undo overwrites no later write",
+        needs: "a later write to a chosen attribute",
+        caught_by: Test("router"),
+    }
     GcTakesUnreadableFile "gc-takes-unreadable-file" {
         mistake: "Garbage collection deletes an old change file that it can't read.",
         violates: "every offered time and backup can be restored",

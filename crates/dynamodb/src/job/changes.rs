@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::ion::separated;
 use super::{ItemChange, Kind, NewJob, WantedPeriod, kept, token};
-use crate::backup::{millis, seconds};
+use crate::backup::{BackupArn, millis, seconds};
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
 use crate::table::uuid;
@@ -20,7 +20,11 @@ use crate::{Error, Exception, member, table_name};
 impl NewJob {
     /// `BeginChanges`
     pub fn changes(request: &Json<'_>) -> Result<Self, Error> {
-        let table = table_name::parse(request)?;
+        let (table, history) = source(request)?;
+        let level = match history {
+            Some(_) => Level::FORMAT_7,
+            None => Level::EXPORT_OPTIONS,
+        };
         let mut constraints = Constraints::default();
         let members = Member::request(request);
         constraints.required(&members, &["FromTime"])?;
@@ -37,9 +41,25 @@ impl NewJob {
                 may_be_short: true,
             }),
             arn: Some(table.to_string()),
-            ..Self::new(Kind::Export, table, Level::EXPORT_OPTIONS)
+            history,
+            ..Self::new(Kind::Export, table, level)
         })
     }
+}
+
+/// The request's `TableName`, which may be the ARN of a history. Earlier releases refuse such a name.
+fn source(request: &Json<'_>) -> Result<(TableName, Option<BackupArn>), Error> {
+    if member::text(request, "TableName")?.is_some_and(|it| it.contains("/backup/"))
+        && let Some(history) = BackupArn::of_member(request, "TableName")?
+    {
+        return Ok((history.table.clone(), Some(history)));
+    }
+    Ok((table_name::parse(request)?, None))
+}
+
+/// The history that the job's request has named in place of a table.
+pub fn history(job: &Job) -> Option<BackupArn> {
+    source(&Json::parse(job.request.as_bytes()).ok()?).ok()?.1
 }
 
 /// `GetChanges` or `EndChanges`
@@ -60,7 +80,7 @@ impl OnChanges {
     pub fn parse(request: &Json<'_>) -> Result<Self, Error> {
         let invalid =
             |name| Error::validation(format!("Invalid {name}: pass the one of the last response"));
-        let table = table_name::parse(request)?;
+        let (table, _) = source(request)?;
         let id = member::required(request, "ChangesId")?.as_str()?;
         let after = member::text(request, "NextToken")?
             .map(|it| key_in(it).ok_or_else(|| invalid("NextToken")));

@@ -7,9 +7,8 @@ use items::{Encoded, Kind, Op, Path, Program, Value};
 
 use super::parser::{Parser, unexpected_term, unknown_function};
 use super::token::{Token, malformed};
+use crate::Error;
 use crate::expression::{MAX_IN_OPERANDS, ORDERED, SEARCHED, checked_condition};
-use crate::json::Json;
-use crate::{Error, attribute};
 
 /// How deeply comparisons with conditions may nest. Each level doubles the program.
 const MAX_COMPARED_LEVELS: usize = 2;
@@ -151,27 +150,6 @@ Self::If(parts) => parts.iter().any(|part| part.mentions(name)),
     }
 }
 
-/// A condition without a statement, for items that a client has.
-#[derive(Debug, Clone)]
-pub struct Filter(Program);
-
-impl Filter {
-    /// Reads what would follow `WHERE`. `parameters` has a value for each `?`.
-    pub fn parse(text: &str, parameters: Vec<Value>) -> Result<Self, Error> {
-        let mut parser = Parser::new(text, parameters)?;
-        let condition = parser.disjunction()?.condition()?;
-        parser.finish()?;
-        program([&condition]).map(Self)
-    }
-
-    /// Whether it holds for an item in DynamoDB's JSON.
-    pub fn matches(&self, item: &Json<'_>) -> Result<bool, Error> {
-        let mut work = 0;
-        let holds = self.0.holds(&attribute::parse_item(item)?, &mut work);
-        holds.map_err(|error| Error::validation(error.to_string()))
-    }
-}
-
 /// The program that tests all of these. Without conditions it is empty, and always true.
 pub(super) fn program<'c>(
     conditions: impl IntoIterator<Item = &'c Condition>,
@@ -227,6 +205,10 @@ impl Parser<'_> {
         if !self.eat("WHERE") {
             return Ok(Condition::NONE);
         }
+        self.condition()
+    }
+
+    pub(super) fn condition(&mut self) -> Result<Condition, Error> {
         self.disjunction()?.condition()
     }
 

@@ -51,7 +51,7 @@ pub(super) struct Order {
 /// The members for one statement. They fulfil their constraints.
 pub(super) struct Members<'r> {
     pub(super) text: &'r str,
-    parameters: &'r [Json<'r>],
+    pub(super) parameters: &'r [Json<'r>],
     consistency: Consistency,
     return_failed: bool,
 }

@@ -44,6 +44,7 @@ fn of_items(operation: Name, request: &OnItems<'_>) -> Vec<Need> {
     let (needs, capacity) = match request {
         OnItems::Get(it) => (vec![get(it)], it.capacity),
         OnItems::Write(it) => (vec![write(it)], it.wanted.capacity),
+        OnItems::Replace(it) if it.is_patch() => (vec![write(&it.write)], it.get.capacity),
         OnItems::Replace(it) => (vec![get(&it.get), write(&it.write)], it.get.capacity),
         OnItems::Page(it) => (vec![on_items::page(it)], it.capacity),
         OnItems::BatchGet(it) => (on_items::batch_get(it), it.capacity),

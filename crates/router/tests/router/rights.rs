@@ -123,6 +123,13 @@ pub fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
             Write,
             json!({"TableName": table, "TableId": "other", "Key": key}),
         ),
+        "PatchItem" => {
+            let request = json!({
+                "TableName": table, "TableId": "other", "Key": key,
+                "Paths": ["a"], "ExpectedItem": {}, "Item": {},
+            });
+            (Write, request)
+        }
         "ImportTable" => {
             let request = json!({
                 "S3BucketSource": {"S3Bucket": "bucket"},

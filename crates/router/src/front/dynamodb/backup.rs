@@ -266,17 +266,26 @@ impl Service {
         needs: &[Need],
         point: &restore::Point,
     ) -> Result<(), api::Error> {
+        self.judge_archived(call, needs, point.table.table(point.archive.table))
+    }
+
+    /// The same for a table as its archive defines it.
+    pub(super) fn judge_archived(
+        &self,
+        call: Call<'_>,
+        needs: &[Need],
+        mut table: model::Table,
+    ) -> Result<(), api::Error> {
         if mutant!(ArchiveJudgedByName) {
             return Ok(());
         }
-        let mut table = point.table.table(point.archive.table);
         if let Some(living) = self.database.directory.snapshot().by_id(table.id) {
             table.settings.tags.clone_from(&living.value.settings.tags);
         }
         self.database.confirm(call, needs, Some(&table))
     }
 
-    async fn find_backup(
+    pub(super) async fn find_backup(
         &self,
         call: Call<'_>,
         admin: &BackupAdmin,

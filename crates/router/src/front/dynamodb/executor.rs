@@ -6,10 +6,10 @@
 mod batch;
 mod cost;
 mod page;
+mod replace;
 mod transaction;
 
 use ::dynamodb::cost::{Cost, Wanted};
-use ::dynamodb::replace::{ReplaceItem, Verdict};
 use ::dynamodb::units::{self, WriteEnd};
 use ::dynamodb::{Error, Exception, index};
 use items::EncodedItem;
@@ -54,36 +54,6 @@ impl<'a> Executor<'a> {
     ) -> Result<Wrote, Failure> {
         let identity = self.identify(self.context.http.map_or(&[], |it| it.1))?;
         self.write_part((table, write), wanted, identity).await
-    }
-
-    /// Fails like a conditional write if the item changes between the read and the write.
-    pub(super) async fn replace(
-        self,
-        table: &OpenTable,
-        request: &ReplaceItem,
-    ) -> Result<Verdict, Failure> {
-        let mut write = request.write(&table.value)?;
-        let found = self.database().get(
-            self.context.call,
-            table.reference(),
-            &write.key,
-            Consistency::Strong,
-        );
-        let verdict = request.judge(found.await?.as_ref());
-        if let Verdict::Replace(condition) = &verdict {
-            index::check(&write, &table.value.features)?;
-            if !mutant!(ReplaceWithoutCondition) {
-                write.condition = condition.clone();
-            }
-            if !request.is_dry_run {
-                // Each attempt reads the item anew, so attempts need no common identity.
-                self.write_part((table, &write), Wanted::default(), None)
-                    .await?;
-                return Ok(verdict);
-            }
-        }
-        self.admit([part_of(&(table, &write.key, Consistency::Strong))])?;
-        Ok(verdict)
     }
 
     /// Encodes a response from what was read.

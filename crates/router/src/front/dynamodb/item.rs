@@ -31,9 +31,7 @@ pub(super) async fn run(
             let (written, cost) = executor.write(table, &planned, write.wanted).await?;
             write.response(written.as_ref(), cost.as_ref())
         }
-        OnItems::Replace(it) => Box::pin(executor.replace(tables.get(it.table())?, it))
-            .await?
-            .response(),
+        OnItems::Replace(it) => Box::pin(executor.replace(tables.get(it.table())?, it)).await?,
         OnItems::Page(read) => {
             let (table, page) = Box::pin(executor.page(tables.get(&read.table)?, read)).await?;
             executor.encode(|| read.response(&table.value, &page)).await

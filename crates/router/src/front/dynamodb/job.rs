@@ -65,6 +65,13 @@ impl Service {
             (Some(added), ..) => added,
             (None, Kind::Import, Some(_)) => Added::NameTaken,
             (None, Kind::Import, None) => record::add(admin, jobs, new, None).await?,
+            (None, Kind::Export, table) if let Some(arn) = &new.history => {
+                let history = self.find_history(call, sources, arn).await?;
+                let table = table.as_ref().map(|it| &it.value);
+                let source = source::of_history(admin, new, &history, table, call.deadline).await?;
+                self.judge_archive(call, sources, &source.point)?;
+                record::add(admin, jobs, new, Some(&source)).await?
+            }
             (None, Kind::Export, None) => {
                 return Err(protocol::table_not_found(new).into());
             }

@@ -1,10 +1,11 @@
-//! `ReplaceItem`
+//! `ReplaceItem` and `PatchItem`
 
 use std::sync::Arc;
 
 use model::Command;
 
 use super::*;
+use crate::support::now_millis;
 use crate::support::relay::{Fate, Relay};
 
 const KEY: &str = "p=a s=a";
@@ -26,6 +27,13 @@ impl Things {
     async fn replacement(&self, expected: Option<&str>, wanted: Option<&str>) -> Value {
         let id = self.describe().await["TableId"].take();
         json!({"TableId": id, "Key": item(KEY), "ExpectedItem": expected.map(item), "Item": wanted.map(item)})
+    }
+
+    /// A patch that makes `v` good. `unchanged` more paths are absent from both images.
+    async fn patch(&self, unchanged: usize) -> Value {
+        let more = (0..unchanged).map(|it| format!("absent{it}"));
+        let paths = json!({"Paths": Vec::from_iter(more.chain(["v".to_owned()]))});
+        merged(self.replacement(BAD, GOOD).await, &paths)
     }
 
     async fn replaced_item(&self) -> Option<String> {
@@ -152,5 +160,134 @@ fn a_write_without_its_condition_is_noticed() {
         mutants::Mutant("ReplaceWithoutCondition"),
         a_write_between_the_read_and_the_write_survives,
         "a later write is lost",
+    );
+}
+
+#[tokio::test]
+async fn a_patch_compares_and_writes_only_its_paths() {
+    let things = Things::start("", json!({})).await;
+    let busy = Some("p=a s=a v=bad w=sold");
+    let mended = Some("p=a s=a v=good w=sold");
+    // With many paths, the router reads first.
+    for unchanged in [0, 200] {
+        for (stored, more, outcome, left) in [
+            (busy, json!({}), "REPLACED", mended),
+            (busy, json!({"DryRun": true}), "REPLACED", busy),
+            (mended, json!({}), "UNCHANGED", mended),
+            (LATER, json!({}), "CONFLICT", LATER),
+            (LATER, json!({"Overwrite": true}), "REPLACED", GOOD),
+            (None, json!({"Overwrite": true}), "CONFLICT", None),
+            (busy, json!({"CheckedPaths": ["w"]}), "CONFLICT", busy),
+            (busy, json!({"Condition": "w = 'open'"}), "CONFLICT", busy),
+            (busy, json!({"Condition": "w = 'sold'"}), "REPLACED", mended),
+        ] {
+            store(&things.router, stored).await;
+            let request = merged(things.patch(unchanged).await, &more);
+            let response = things.call("PatchItem", request).await;
+            let found = things.replaced_item().await;
+            assert_eq!(found.as_deref(), left, "a wrong item after {more}");
+            assert_eq!(response, json!({"Outcome": outcome}), "{stored:?} {more}");
+        }
+    }
+    for (member, value, problem) in [
+        ("TableId", json!("other"), "another TableId"),
+        ("Paths", json!(["s"]), "part of the key"),
+        ("Paths", json!(["v[0]"]), "a list is a single value"),
+        ("Paths", json!([]), "length"),
+        ("Condition", json!("v ="), "well formed"),
+        (
+            "RequestId",
+            json!({"Token": "x", "IssuedAtMillis": 1}),
+            "hexadecimal",
+        ),
+    ] {
+        let mut request = things.patch(0).await;
+        request[member] = value;
+        things.refuses("PatchItem", request, problem).await;
+    }
+}
+
+#[tokio::test]
+async fn a_write_to_another_attribute_does_not_hold_up_a_patch() {
+    let things = Things::start("", json!({})).await;
+    let mut options = things.cluster.options();
+    options.environment.network = Arc::new(Relay::default());
+    let other = Client::start(options).await;
+    let relay = &things.cluster.relay;
+    store(&other, BAD).await;
+    let request = things.patch(0).await;
+    let held = relay.record(|it| matches!(it, Command::Write { .. }), Fate::Hold);
+    let overtake = async {
+        eventually("the write is on its way", async || !held.lock().is_empty()).await;
+        store(&other, Some("p=a s=a v=bad w=sold")).await;
+        relay.pass_all();
+    };
+    tokio::join!(things.call("PatchItem", request), overtake);
+    assert_eq!(
+        things.replaced_item().await.unwrap(),
+        "p=a s=a v=good w=sold"
+    );
+}
+
+#[tokio::test]
+async fn a_repetition_gets_the_outcome_of_the_first_attempt() {
+    let things = Things::start("", json!({})).await;
+    let mut token = 0;
+    for (operation, request) in [
+        ("ReplaceItem", things.replacement(BAD, GOOD).await),
+        ("PatchItem", things.patch(0).await),
+        ("PatchItem", things.patch(200).await),
+    ] {
+        for (is_first_sent, meanwhile, outcome) in [
+            (true, BAD, "REPLACED"),
+            (true, GOOD, "REPLACED"),
+            (true, LATER, "REPLACED"),
+            (false, GOOD, "UNCHANGED"),
+            (false, LATER, "CONFLICT"),
+        ] {
+            store(&things.router, BAD).await;
+            token += 1;
+            let id = json!({"Token": format!("{token:032x}"), "IssuedAtMillis": now_millis()});
+            let first = merged(request.clone(), &json!({"RequestId": id}));
+            if is_first_sent {
+                things.call(operation, first.clone()).await;
+            }
+            store(&things.router, meanwhile).await;
+            let mut second = first.clone();
+            second["RequestId"]["IsRepeated"] = true.into();
+            let response = things.call(operation, second).await;
+            assert_eq!(
+                things.replaced_item().await.as_deref(),
+                meanwhile,
+                "applied twice"
+            );
+            assert_eq!(response["Outcome"], outcome, "{operation} {meanwhile:?}");
+            assert!(response["NowMillis"].is_u64());
+
+            // The first attempt may arrive last.
+            store(&things.router, BAD).await;
+            let _ = things.attempt(operation, first).await;
+            assert_eq!(things.replaced_item().await.as_deref(), BAD, "applied late");
+        }
+    }
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn a_patch_without_its_condition_is_noticed() {
+    mutants::assert_noticed(
+        mutants::Mutant("PatchWithoutCondition"),
+        a_patch_compares_and_writes_only_its_paths,
+        "a wrong item",
+    );
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn a_write_without_its_identity_is_noticed() {
+    mutants::assert_noticed(
+        mutants::Mutant("ReplaceWithoutIdentity"),
+        a_repetition_gets_the_outcome_of_the_first_attempt,
+        "applied twice",
     );
 }

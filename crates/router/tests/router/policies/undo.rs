@@ -41,6 +41,30 @@ async fn a_replacement_is_a_read_of_the_whole_item_and_a_put_or_a_delete() {
 }
 
 #[tokio::test]
+async fn a_patch_is_an_update() {
+    let (_cluster, router) = &start().await;
+    let name = json!({"TableName": "existing"});
+    let table = send(router, "admin", "DescribeTable", &name).await;
+    for (caller, key, answer) in [
+        ("no-put", A, "Outcome"),
+        ("not-b", A, "Outcome"),
+        ("not-b", B, "dynamodb:UpdateItem"),
+    ] {
+        for is_dry in [false, true] {
+            let request = json!({
+                "TableName": "existing", "TableId": table["Table"]["TableId"], "DryRun": is_dry,
+                "Key": {"key": {"B": key}}, "Paths": ["value"], "ExpectedItem": {}, "Item": {},
+            });
+            let response = send(router, caller, "PatchItem", &request).await;
+            assert!(
+                response.to_string().contains(answer),
+                "{caller}: {response}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
 async fn every_page_of_changes_needs_the_permission_to_export() {
     let keyring = Arc::new(Keyring::load(&key_files()).unwrap());
     let (_cluster, router) = &start_with(|options| {
@@ -77,4 +101,16 @@ async fn every_page_of_changes_needs_the_permission_to_export() {
     }
     send(router, "admin", "TagResource", &request).await;
     until("GetChanges", &request, "dynamodb:ExportTableToPointInTime").await;
+
+    // The history of a deleted table has that table's tags.
+    send(router, "admin", "DeleteTable", &request).await;
+    let histories = json!({"BackupType": "SYSTEM"});
+    let listed = until("ListBackups", &histories, "BackupArn").await;
+    request["TableName"] = listed["BackupSummaries"][0]["BackupArn"].clone();
+    until(
+        "BeginChanges",
+        &request,
+        "dynamodb:ExportTableToPointInTime",
+    )
+    .await;
 }

@@ -1,6 +1,7 @@
 //! `GetChanges` and `EndChanges`.
 
 use ::dynamodb::access::Right;
+use ::dynamodb::backup::BackupArn;
 use ::dynamodb::job::changes::{self, OnChanges};
 use ::dynamodb::permission::Need;
 use ::dynamodb::{Error, Exception};
@@ -12,6 +13,7 @@ use super::{Failure, Service};
 use crate::core::admin::Admin;
 use crate::core::database::call::Call;
 use crate::work::backups;
+use crate::work::backups::describe::{Backup, State};
 use crate::work::jobs::{lease, period, record};
 
 impl Service {
@@ -27,12 +29,18 @@ impl Service {
         let job = leased_job(admin, &request)
             .await?
             .ok_or_else(changes::gone)?;
-        // Policies go by a table's tags, so a new table with its name must not stand in for it.
-        let table = self.find(call, &request.table, Right::Admin).await?;
-        let table = table
-            .filter(|it| Some(it.value.id) == job.table_id)
-            .ok_or_else(changes::gone)?;
-        self.database.confirm(call, sources, Some(&table.value))?;
+        if let Some(arn) = changes::history(&job) {
+            if !sources.is_empty() {
+                self.find_history(call, sources, &arn).await?;
+            }
+        } else {
+            // Policies go by a table's tags, so a new table with its name must not stand in for it.
+            let table = self.find(call, &request.table, Right::Admin).await?;
+            let table = table
+                .filter(|it| Some(it.value.id) == job.table_id)
+                .ok_or_else(changes::gone)?;
+            self.database.confirm(call, sources, Some(&table.value))?;
+        }
         match job.end.as_ref().map(|it| &it.outcome) {
             Some(Outcome::Failed { message, .. }) => {
                 return Err(Error::new(Exception::Validation, message.clone()).into());
@@ -65,6 +73,23 @@ impl Service {
         page.changes.retain(|it| it.old != it.new);
         let response = || changes::page(&job, &page.changes, page.last.as_ref());
         Ok(admin.options.environment.scheduler.compute(response).await)
+    }
+
+    /// Finds a history, and judges the caller by the last tags of its table.
+    pub(super) async fn find_history(
+        &self,
+        call: Call<'_>,
+        sources: &[Need],
+        arn: &BackupArn,
+    ) -> Result<Backup, Failure> {
+        let admin = &self.backup_admin(call, Some(&arn.table), Right::Operator)?;
+        let backup = self.find_backup(call, admin, arn).await?;
+        let table = match &backup.state {
+            State::Continuous(history) => &history.table,
+            _ => &backup.info.table,
+        };
+        self.judge_archived(call, sources, table.table(backup.id.table))?;
+        Ok(backup)
     }
 
     /// Safe to repeat.

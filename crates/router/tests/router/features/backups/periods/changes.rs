@@ -134,3 +134,33 @@ async fn no_other_table_stands_in_for_that_of_the_changes() {
         )
         .await;
 }
+
+#[tokio::test]
+async fn the_arn_of_a_history_names_the_changes_of_an_earlier_table() {
+    let site = Site::start().await;
+    let things = &site.things;
+    let from = site.update().await;
+    let earlier = things.describe().await["TableId"].take();
+    site.replace_table().await;
+    things.put("p=other s=a").await;
+    let mut arn = Value::Null;
+    eventually("the history is listed", async || {
+        let listed = things.listed(json!({"BackupType": "SYSTEM"})).await;
+        arn = listed
+            .first()
+            .map(|it| it["BackupArn"].clone())
+            .unwrap_or_default();
+        !arn.is_null()
+    })
+    .await;
+
+    let too_late = merged(period(from, moment().await), &json!({"TableName": arn}));
+    things.refuses("BeginChanges", too_late, "times from").await;
+    let request = json!({"TableName": arn, "FromTime": seconds(from)});
+    let begun = things.call("BeginChanges", request).await;
+    let changes = json!({"TableName": arn, "ChangesId": begun["ChangesId"]});
+    site.until_ready(&changes).await;
+    let page = things.call("GetChanges", changes).await;
+    assert_eq!(texts(page["Changes"].as_array().unwrap()), [UPDATE]);
+    assert_eq!(page["Changes"][0]["Metadata"]["TableId"]["S"], earlier);
+}
