@@ -1,11 +1,13 @@
 //! Parses and formats moments: `2026-03-01 14:30 +0200`, `10m ago`. A moment is in milliseconds
 //! since the Unix epoch.
 
-use std::time::{Duration, SystemTime};
+mod age;
+mod date;
 
-use chrono::DateTime;
+use std::time::SystemTime;
 
-use crate::duration;
+use self::age::millis_of;
+use self::date::date;
 
 const EXAMPLE: &str = "like '2026-03-01 14:30:00 UTC', '2026-03-01 16:30 +0200' or '10m ago'";
 
@@ -15,15 +17,23 @@ pub(crate) fn now() -> u64 {
     since.unwrap_or_default().as_millis() as u64
 }
 
-/// Parses a date with its zone, or a duration before `now`. The zone is never guessed, because a
-/// restore that is off by hours would look like a success.
+/// Whether the text names the present.
+pub(crate) fn is_now(text: &str) -> bool {
+    text.trim().eq_ignore_ascii_case("now")
+}
+
+/// Parses a date with its zone, a duration before `now`, or `now`. The zone is never guessed, because
+/// a restore that is off by hours would look like a success.
 pub(crate) fn parse(text: &str, now: u64) -> Result<u64, String> {
+    if is_now(text) {
+        return Ok(now);
+    }
     let text = text.trim().to_ascii_uppercase();
     let millis = match text.strip_suffix("AGO") {
-        Some(age) => before(now, age.trim_end()),
+        Some(age) => millis_of(age).and_then(|age| now.checked_sub(age)),
         None => date(&text),
     };
-    millis.ok_or_else(|| match date(&format!("{text}Z")) {
+    millis.ok_or_else(|| match date(&format!("{text} UTC")) {
         Some(_) => format!("the time needs a zone, {EXAMPLE}"),
         None => format!("expected a time {EXAMPLE}"),
     })
@@ -45,35 +55,6 @@ pub(crate) fn parse_future(text: &str, now: u64) -> Result<u64, &'static str> {
             "expected a time with its zone, like '2027-06-30 00:00 UTC', or a duration like 30d",
         ),
     }
-}
-
-fn before(now: u64, age: &str) -> Option<u64> {
-    now.checked_sub(millis_of(age)?)
-}
-
-fn millis_of(age: &str) -> Option<u64> {
-    let age = age.to_ascii_lowercase();
-    let age: Duration = match age.strip_suffix('d') {
-        Some(days) => duration::parse(&format!("{days}h")).ok()?.checked_mul(24)?,
-        None if age.ends_with(char::is_alphabetic) => duration::parse(&age).ok()?,
-        None => return None,
-    };
-    age.as_millis().try_into().ok()
-}
-
-fn date(text: &str) -> Option<u64> {
-    let text = match text.strip_suffix("UTC") {
-        Some(rest) => format!("{}Z", rest.trim_end()),
-        None => text.to_owned(),
-    };
-    let text = text.replacen('T', " ", 1);
-    let formats = ["%Y-%m-%d %H:%M:%S%.f %#z", "%Y-%m-%d %H:%M %#z"];
-    let mut parsed = formats.iter().map(|it| DateTime::parse_from_str(&text, it));
-    parsed
-        .find_map(Result::ok)?
-        .timestamp_millis()
-        .try_into()
-        .ok()
 }
 
 /// A moment to the millisecond, as [`parse`] reads it.
@@ -102,6 +83,36 @@ mod tests {
             ("10m ago", MARCH - 600_000),
             ("500ms ago", MARCH - 500),
             ("1.5d ago", MARCH - 36 * 3_600_000),
+            ("1h 30m ago", MARCH - 5_400_000),
+            ("1h30m ago", MARCH - 5_400_000),
+            (
+                "1 week, 2 days and 1 min ago",
+                MARCH - 9 * 86_400_000 - 60_000,
+            ),
+            ("10 seconds ago", MARCH - 10_000),
+            (" Now", MARCH),
+            ("1772323200", MARCH),
+            ("1772323200.007", MARCH + 7),
+            ("1772323200007", MARCH + 7),
+            ("1772323200007999", MARCH + 7),
+            ("1772323200007999999", MARCH + 7),
+            ("@5.5", 5500),
+            ("Sun Mar  1 00:00:00 UTC 2026", MARCH),
+            ("Sun Mar  1 12:00:00 AM UTC 2026", MARCH),
+            ("Sun  1 Mar 00:00:00 GMT 2026", MARCH),
+            ("Sun 01 Mar 2026 01:00:00 PM UTC", MARCH + 13 * 3_600_000),
+            ("Sun, 01 Mar 2026 02:00:00 +0200", MARCH),
+            ("Sun, 01 Mar 2026 00:00:00 GMT", MARCH),
+            ("Sun Mar 1 01:00:00 2026 +0100", MARCH),
+            (
+                "Sun Mar 01 2026 01:00:00 GMT+0100 (Central European Standard Time)",
+                MARCH,
+            ),
+            ("01/Mar/2026:00:00:00 +0000", MARCH),
+            ("2026-03-01T00:00:00,007000000+00:00", MARCH + 7),
+            ("20260301T000000Z", MARCH),
+            ("2026-03-01 00:00:00 +0000 UTC", MARCH),
+            ("2026-03-01 01:00:00.007 +0100 CET", MARCH + 7),
         ] {
             assert_eq!(parse(text, MARCH), Ok(millis), "{text}");
         }
@@ -126,6 +137,15 @@ mod tests {
             ("2026-03-01 14:30 +0200 UTC", "expected"),
             ("2026-02-30 14:30 UTC", "expected"),
             ("1969-12-31 00:00 UTC", "expected"),
+            ("Mon Mar  1 00:00:00 UTC 2026", "expected"),
+            ("Sun, 01 Mar 2026 00:00:00 CST", "expected"),
+            ("2026-03-01 14:30 UTC+2", "expected"),
+            ("20260301", "expected"),
+            ("202603011430", "expected"),
+            ("10", "expected"),
+            ("1 month ago", "expected"),
+            ("1h 30 ago", "expected"),
+            ("ago", "expected"),
             ("10 ago", "expected"),
             ("10m", "expected"),
             ("-1s ago", "expected"),

@@ -54,8 +54,8 @@ pub struct Args {
     #[arg(value_name = "TABLE", required_unless_present_any = ["backup", "all", "everything"])]
     tables: Vec<String>,
     /// A date with its zone, like '2026-03-01 14:30 UTC', or '10m ago' [default: the latest]
-    #[arg(long, value_name = "TIME", value_parser = |text: &str| moment::parse(text, moment::now()))]
-    at: Option<u64>,
+    #[arg(long, value_name = "TIME", value_parser = At::parse)]
+    at: Option<At>,
     /// Restore the backup with this ARN or unique name
     #[arg(long, value_name = "BACKUP")]
     backup: Option<String>,
@@ -85,6 +85,17 @@ pub struct Args {
     yes: bool,
 }
 
+/// The value of `--at`. `None` stands for `now`, which is the latest time by the cluster's clock.
+#[derive(Debug, Clone, Copy)]
+struct At(Option<u64>);
+
+impl At {
+    fn parse(text: &str) -> Result<Self, String> {
+        let millis = moment::parse(text, moment::now())?;
+        Ok(Self((!moment::is_now(text)).then_some(millis)))
+    }
+}
+
 /// Returns when all tables serve, with their indexes. Prints a line for each.
 pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     if args.everything {
@@ -93,17 +104,17 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     let tables = distinct(&args.tables);
     let backups = sources::find(args, &tables, context).await?;
     let choice = match (&args.backup, args.all) {
-        (None, false) => choice::of_tables(&backups, &tables, args.at),
-        (None, true) => choice::of_cluster(&backups, args.at),
+        (None, false) => choice::of_tables(&backups, &tables, args.at()),
+        (None, true) => choice::of_cluster(&backups, args.at()),
         (Some(name), false) => {
-            choice::of_backups(catalog::named(&backups, name, &tables)?, args.at)
+            choice::of_backups(catalog::named(&backups, name, &tables)?, args.at())
         }
-        (Some(name), true) => choice::of_name(&backups, name, args.at),
+        (Some(name), true) => choice::of_name(&backups, name, args.at()),
     };
     let choice = choice.map_err(Failure::usage)?;
     let mut restores = Vec::new();
     for &source in &choice.sources {
-        if args.at.is_none() && source.status == catalog::Status::Broken {
+        if args.at().is_none() && source.status == catalog::Status::Broken {
             let table = &source.table;
             output::remark(&format!(
                 "warning: the history of table {table} broke, so it lacks the last writes"
@@ -152,6 +163,10 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
 }
 
 impl Args {
+    fn at(&self) -> Option<u64> {
+        self.at?.0
+    }
+
     /// The name of the new table for one of so many sources.
     fn target(&self, source: &Backup, sources: usize) -> Result<String, Failure> {
         let name = match &self.to {
