@@ -129,6 +129,8 @@ def backups(probes: Probes) -> None:
     (probes.program.folder / "bad.jsonl").write_text(probes.prepare(changes))
     probes.record("undo orders bad.jsonl --dry-run")
     probes.record("undo orders bad.jsonl --yes")
+    probes.record("apply orders bad.jsonl --dry-run")
+    probes.record("bulk 'UPDATE orders SET seen = true' --dry-run")
 
 
 def create_trigger(probes: Probes) -> str:

@@ -78,9 +78,19 @@ pub enum Outcome {
 pub struct Response {
     /// What has become of the request.
     pub outcome: Outcome,
-    /// The router's clock, if the request has an identity. Identities need the cluster's time.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub now_millis: Option<u64>,
+    /// It is there if the request has an identity.
+    #[serde(flatten)]
+    pub issuing: Option<Issuing>,
+}
+
+/// What a caller must know to choose and repeat identities.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Issuing {
+    /// The router's clock.
+    pub now_millis: u64,
+    /// Callers with policies have their own identities. Equal ones match only within a scope.
+    pub scope: u32,
 }
 
 /// What to do with the item that was read.
@@ -247,10 +257,10 @@ impl ReplaceItem {
     }
 
     /// The body of the response.
-    pub fn response(&self, outcome: Outcome, now_millis: u64) -> Vec<u8> {
+    pub fn response(&self, outcome: Outcome, issuing: Issuing) -> Vec<u8> {
         crate::body::to_json(&Response {
             outcome,
-            now_millis: self.id.map(|_| now_millis),
+            issuing: self.id.map(|_| issuing),
         })
     }
 }

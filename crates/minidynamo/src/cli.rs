@@ -173,6 +173,10 @@ pub enum Command {
     Changes(commands::changes::Args),
     /// Undo changes of items in place, and keep later writes
     Undo(commands::undo::Args),
+    /// Write changes of items from a file or from incremental exports
+    Apply(commands::apply::Args),
+    /// Update or delete all items that match a condition
+    Bulk(commands::bulk::Args),
     /// Copy all tables from data directories of format 1
     Migrate(commands::migrate::Args),
     /// Show routers, data nodes, and shards that can't serve

@@ -82,6 +82,23 @@ impl ClientArgs {
         }
     }
 
+    /// The flags that choose the cluster, without those that the environment has anyway.
+    pub(crate) fn connection_flags(&self) -> Vec<String> {
+        let text = |path: &Option<PathBuf>| path.as_ref().map(|it| it.display().to_string());
+        let routers = (!self.router.is_empty()).then(|| self.router.join(","));
+        let mut flags = Vec::new();
+        for (flag, variable, value) in [
+            ("--router", "MINIDYNAMO_ROUTER", routers),
+            ("--ca-file", "MINIDYNAMO_CA_FILE", text(&self.ca_file)),
+            ("--certs", "MINIDYNAMO_CERTS", text(&self.certs)),
+        ] {
+            if let Some(value) = value.filter(|it| std::env::var(variable).as_ref() != Ok(it)) {
+                flags.extend([flag.to_owned(), value]);
+            }
+        }
+        flags
+    }
+
     /// Creates a client for some of the routers.
     pub fn connect_with(
         &self,

@@ -1,7 +1,9 @@
 //! The client commands, one file per command.
 
+pub mod apply;
 mod attributes;
 pub mod backup;
+pub mod bulk;
 pub mod certs;
 pub mod changes;
 pub mod condition;
@@ -45,6 +47,7 @@ pub mod transaction;
 pub mod trigger;
 pub mod undo;
 pub mod update_table;
+mod writer;
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -65,6 +68,8 @@ pub struct Context {
     pub data_timeout: Duration,
     /// Timeout for other requests.
     pub admin_timeout: Duration,
+    /// The flags with which another command reaches the same cluster.
+    connection_flags: Vec<String>,
 }
 
 impl Context {
@@ -84,6 +89,7 @@ impl Context {
             format: args.output,
             data_timeout: options.data_timeout,
             admin_timeout: options.admin_timeout,
+            connection_flags: args.connection_flags(),
         })
     }
 

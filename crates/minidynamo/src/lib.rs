@@ -32,6 +32,7 @@ pub mod output;
 mod parent;
 pub mod roles;
 pub mod size;
+mod state_directory;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -148,6 +149,12 @@ fn dispatch(cli: Cli, commit: Option<&str>) -> Result<(), Failure> {
         }),
         Command::Undo(args) => Context::run(&cli.client, async |context| {
             commands::undo::run(&args, &context).await
+        }),
+        Command::Apply(args) => Context::run(&cli.client, async |context| {
+            commands::apply::run(&args, &context).await
+        }),
+        Command::Bulk(args) => Context::run(&cli.client, async |context| {
+            commands::bulk::run(&args, &context).await
         }),
         Command::Migrate(args) => Context::run(&cli.client, async |context| {
             commands::migrate::run(&args, &context).await

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 
-use crate::error::{Error, Problem, quoted};
+use crate::error::{Error, Problem};
 use crate::s3::{DATA, FILES, SUMMARY, Summary};
 use crate::scanner::Scanner;
 use crate::text::{self, Bytes};
@@ -14,38 +14,35 @@ use crate::{find, shape};
 
 /// The view whose lines have the item from before the period.
 pub const BOTH_IMAGES: &str = "NEW_AND_OLD_IMAGES";
+/// The view whose lines have only the item from after the period.
+pub const NEW_IMAGE: &str = "NEW_IMAGE";
 
-/// The table in which the changes were made.
+/// What the summary of an incremental export says about its lines.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Origin {
-    /// Its `TableId`.
-    pub id: String,
-    /// Its name.
-    pub name: String,
+pub struct Export {
+    /// The `TableId` of the table in which the changes were made.
+    pub table_id: String,
+    /// The name of that table.
+    pub table: String,
+    /// Which images its lines have.
+    pub view: String,
+    /// The start of its period, like `2015-08-30T12:36:00.123Z`.
+    pub from_time: Option<String>,
+    /// The end of its period.
+    pub to_time: Option<String>,
 }
 
 /// The files to read.
 #[derive(Debug)]
 pub struct Changes {
-    /// The table of an export, whose view has both images. Loose lines must name table and view.
-    pub export: Option<Origin>,
+    /// `None` for loose lines, which must name their table and their view.
+    pub export: Option<Export>,
     /// Each file, and the number of its lines if a manifest has it.
     files: Vec<(PathBuf, Option<u64>)>,
 }
 
 /// Takes a file's name, a line's number, and the JSON object that begins there.
 pub type Take<'a> = dyn FnMut(&str, u64, &str) -> Result<(), String> + 'a;
-
-/// Fails unless the lines of this view tell updates from inserts.
-pub fn check_view(view: &str) -> Result<(), String> {
-    if view == BOTH_IMAGES {
-        return Ok(());
-    }
-    Err(format!(
-        "the view {} has no old images: use {BOTH_IMAGES}, or `minidynamo changes`",
-        quoted(view)
-    ))
-}
 
 impl Changes {
     /// Takes a file, `-` for standard input, or the folder or summary of an export.
@@ -69,6 +66,8 @@ impl Changes {
         #[serde(rename_all = "camelCase")]
         struct Identity {
             table_id: String,
+            export_from_time: Option<String>,
+            export_to_time: Option<String>,
         }
         let file = folder.join(SUMMARY);
         if !file.exists() {
@@ -89,12 +88,15 @@ impl Changes {
         }
         let view = summary.output_view.as_deref();
         let view = view.ok_or_else(|| refused("it has no outputView: download it again"))?;
-        check_view(view).map_err(|problem| refused(&problem))?;
+        let identity: Identity = find::manifest(&file)?;
         let source = find::s3_parts(folder, &folder.join("..").join(DATA), &summary, "")?;
         Ok(Self {
-            export: Some(Origin {
-                id: find::manifest::<Identity>(&file)?.table_id,
-                name: source.name.unwrap_or_default(),
+            export: Some(Export {
+                table_id: identity.table_id,
+                table: source.name.unwrap_or_default(),
+                view: view.to_owned(),
+                from_time: identity.export_from_time,
+                to_time: identity.export_to_time,
             }),
             files: source.files,
         })

@@ -67,7 +67,8 @@ const SERVICE: [&str; 9] = [
 ];
 
 pub(crate) const ION: &str = "Ion is not supported: export the table as DynamoDB JSON";
-pub(crate) const INCREMENTAL: &str = "incremental exports are not supported: make a full export";
+pub(crate) const INCREMENTAL: &str =
+    "this is an incremental export, or another list of changes: use `minidynamo apply`";
 pub(crate) const MANIFEST: &str =
     "this is the manifest of an export: import the folder that contains it";
 pub(crate) const OWN_STATE: &str =

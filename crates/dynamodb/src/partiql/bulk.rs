@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::advice;
 use super::filter::{Filter, UnseenNames};
+use super::parser::is_keyword;
 use super::statement::{Form, Members, Statement};
 use super::token::{self, Token};
 use crate::json::Json;
@@ -67,6 +68,19 @@ impl BulkStatement {
     /// The table.
     pub fn table(&self) -> &TableName {
         &self.statement.table
+    }
+
+    /// Its words and symbols, whatever its spaces, comments, quotes around names, and case of keywords.
+    pub fn spelling(&self) -> Vec<String> {
+        let tokens = token::split(&self.text).unwrap_or_default();
+        let spelt = tokens.into_iter().filter_map(|token| match token {
+            Token::Word(word) if is_keyword(word) => Some(word.to_ascii_uppercase()),
+            Token::Word(name) | Token::Name(name) => Some(format!("\"{name}\"")),
+            Token::Text(text) => Some(format!("'{text}'")),
+            Token::Symbol(";") | Token::End => None,
+            Token::Number(text) | Token::Symbol(text) => Some(text.to_owned()),
+        });
+        spelt.collect()
     }
 
     /// Fails if it changes a key attribute.
@@ -150,11 +164,13 @@ impl BulkStatement {
             let is_backfill = |path| filter.tests_absence(path) && is_set(path);
             names.add(&self.text, filter.paths().filter(|it| !is_backfill(it)));
         }
-        let removed = self.update_ops().filter_map(|op| match op {
+        // An update fails for any other missing path.
+        let optional = self.update_ops().filter_map(|op| match op {
             Op::Remove(path) | Op::DeleteFrom(path) => Some(path),
+            Op::IfNotExists(path) if !is_set(path) => Some(path),
             _ => None,
         });
-        names.add(&self.text, removed);
+        names.add(&self.text, optional);
         names
     }
 
@@ -288,6 +304,14 @@ mod tests {
     }
 
     #[test]
+    fn a_statement_that_is_typed_anew_has_the_same_spelling() {
+        let spelling = |text| parse(text).unwrap().spelling();
+        let first = spelling("UPDATE shop SET n = n + 1");
+        assert_eq!(spelling("update \"shop\"\n set n=n+1; -- again"), first);
+        assert_ne!(spelling("UPDATE shop SET n = N + 1"), first);
+    }
+
+    #[test]
     fn the_write_gets_the_where_clause_with_its_own_parameters() {
         for (text, condition, number) in [
             ("UPDATE shop SET a = ? where b = ? -- set", "b = ?", "1"),
@@ -328,6 +352,8 @@ mod tests {
             ("UPDATE shop SET a = 1 WHERE a IS MISSING", 0),
             ("UPDATE shop SET a = 1 WHERE b IS MISSING", 1),
             ("UPDATE shop REMOVE a", 1),
+            ("UPDATE shop SET a = if_not_exists(a, 0)", 0),
+            ("UPDATE shop SET a = if_not_exists(b, 0)", 1),
             ("DELETE FROM shop WHERE a IS MISSING", 1),
         ] {
             assert_eq!(

@@ -157,7 +157,7 @@ impl<'a> Parser<'a> {
 
     pub(super) fn at_name(&self) -> bool {
         match self.peek() {
-            Token::Word(word) => !KEYWORDS.iter().any(|it| it.eq_ignore_ascii_case(word)),
+            Token::Word(word) => !is_keyword(word),
             Token::Name(_) => true,
             _ => false,
         }
@@ -314,6 +314,10 @@ impl<'a> Parser<'a> {
             }
         }
     }
+}
+
+pub(super) fn is_keyword(word: &str) -> bool {
+    KEYWORDS.iter().any(|it| it.eq_ignore_ascii_case(word))
 }
 
 /// The string that a [`Token::Text`] stands for.

@@ -86,7 +86,7 @@ pub fn without_positions(path: &Path) -> Path {
 }
 
 /// The path of the map that has this member. `None` for an attribute.
-pub(super) fn parent(path: &Path) -> Option<Path> {
+pub fn parent(path: &Path) -> Option<Path> {
     let mut parent = path.clone();
     parent.steps.pop().map(|_| parent)
 }

@@ -1,27 +1,30 @@
 //! `changes TABLE --from TIME --until TIME`
 //!
-//! A job in the cluster finds the changed items. The command waits for it, prints its pages, and
-//! ends it. Any router serves any page, and only whole pages are printed. So a repeated call prints
-//! no line twice.
+//! A job in the cluster finds the changed items. The command waits for it, collects its pages, ends
+//! it, and prints the [list](list). Any router serves any page, and only whole pages are taken. So a
+//! repeated call gives no line twice.
 
+mod conditions;
 mod job;
 pub(super) mod line;
+mod list;
 
-use std::io::{self, Write as _};
+use std::path::PathBuf;
 use std::pin::pin;
 use std::time::Duration;
 
-use dynamodb::partiql::Filter;
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::oneshot;
 use tokio::time::timeout;
 
+use self::conditions::Conditions;
 use self::job::Job;
 use self::line::{Counts, Line};
+use self::list::List;
 use super::{Context, repeat};
 use crate::failure::Failure;
+use crate::output::units::grouped;
 use crate::{moment, output};
 
 /// How long the command tries to end its job. The lease ends it anyway.
@@ -29,16 +32,17 @@ const END_TIMEOUT: Duration = Duration::from_secs(5);
 
 const EXAMPLES: &str = "\
 Examples:
-  minidynamo changes orders --from '2026-03-01 14:30 UTC' --until '2026-03-01 14:40 UTC' >bad.jsonl
-  minidynamo changes orders --from '10m ago' --until now --where \"price = 0\"
+  minidynamo changes products --from '30m ago' --until now --new 'price = 0' --file bad.jsonl
+  minidynamo changes orders --from '2026-03-01 14:30 UTC' --until '2026-03-01 14:40 UTC' --file bad.jsonl
+  minidynamo changes orders --from '10m ago' --until now --where \"status = 'void'\"
 
 It prints a line of JSON for each item that differs between the two times, with its old and its new \
-image. The table needs point-in-time recovery. `minidynamo undo` takes these lines.";
+image. The table needs point-in-time recovery. `minidynamo undo` and `minidynamo apply` take these lines.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Args {
-    /// Name of the table
+    /// Name of the table, or the ARN of a history, which `backup list` shows for a deleted or earlier table
     table: String,
     /// Start of the period, like '2026-03-01 14:30 UTC' or '10m ago'
     #[arg(long, value_name = "TIME")]
@@ -46,19 +50,17 @@ pub struct Args {
     /// End of the period: such a time, or now
     #[arg(long, value_name = "TIME")]
     until: String,
-    /// Keep the items whose old or new image matches this PartiQL condition
-    #[arg(long = "where", value_name = "CONDITION")]
-    condition: Option<String>,
+    #[command(flatten)]
+    conditions: conditions::Flags,
+    /// Write the lines to this file, which appears or is replaced only when they are complete
+    #[arg(long, value_name = "FILE")]
+    file: Option<PathBuf>,
 }
 
 impl Args {
     /// The request for `BeginChanges`.
     fn request(&self, now: u64) -> Result<Value, Failure> {
-        let is_now = |text: &str| text.trim().eq_ignore_ascii_case("now");
         let time = |flag: &str, text: &str| {
-            if is_now(text) {
-                return Ok(now);
-            }
             moment::parse(text, now).map_err(|problem| Failure::usage(format!("{flag}: {problem}")))
         };
         let from = time("--from", &self.from)?;
@@ -70,7 +72,7 @@ impl Args {
             "TableName": self.table,
             "FromTime": from as f64 / 1000.0,
             // The cluster's clock says when "now" is.
-            "ToTime": (!is_now(&self.until)).then_some(until as f64 / 1000.0),
+            "ToTime": (!moment::is_now(&self.until)).then_some(until as f64 / 1000.0),
             "ClientToken": format!("{:032x}", rand::random::<u128>()),
         }))
     }
@@ -79,7 +81,15 @@ impl Args {
 /// Prints the lines, and their times and counts on standard error.
 pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     let request = args.request(moment::now())?;
-    let filter = args.condition.as_deref().map(line::filter).transpose()?;
+    let mut conditions = Conditions::parse(&args.conditions)?;
+    let mut list = List::new(args.file.as_deref())?;
+    let incomplete = |failure: Failure| match &args.file {
+        Some(file) => failure.with_advice(&format!(
+            "the output is incomplete, so {} was not written",
+            file.display()
+        )),
+        None => failure.with_advice("the output is incomplete"),
+    };
     let mut interrupted = pin!(interruption()?);
     let mut beginning = pin!(Job::begin(context, &args.table, &request));
     let job = tokio::select! {
@@ -87,27 +97,70 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
         failure = &mut interrupted => {
             // Only the response names the job.
             let _ = timeout(END_TIMEOUT, async { beginning.await?.end().await }).await;
-            return Err(failure);
+            return Err(incomplete(failure));
         }
     };
-    let printed = tokio::select! {
-        printed = print_all(&job, filter.as_ref()) => printed,
-        failure = interrupted => Err(failure),
+    let collected = tokio::select! {
+        collected = collect(&job, &mut conditions, &mut list) => collected,
+        failure = &mut interrupted => Err(failure),
         never = job.keep_lease() => match never {},
     };
     let _ = timeout(END_TIMEOUT, job.end()).await;
-    let Some(counts) = printed.map_err(|it| it.with_advice("the output is incomplete"))? else {
-        return Ok(());
+    let found = collected.map_err(incomplete)?;
+    let is_delivered = tokio::select! {
+        delivered = list.deliver() => delivered,
+        failure = interrupted => Err(failure),
     };
-    let table = &args.table;
+    if is_delivered.map_err(incomplete)? {
+        output::remark(&summary(
+            &args.table,
+            &job,
+            &found,
+            &conditions,
+            context.json(),
+        ));
+    }
+    Ok(())
+}
+
+fn summary(
+    table: &str,
+    job: &Job<'_>,
+    found: &Found,
+    conditions: &Conditions,
+    is_json: bool,
+) -> String {
     let from = moment::format(job.from_millis);
     let until = moment::format(job.until_millis);
-    output::remark(&if context.json() {
-        json!({ "table": table, "from": from, "until": until, "changes": counts }).to_string()
-    } else {
-        format!("table {table} from {from} until {until}: {counts}")
-    });
-    Ok(())
+    let warnings = conditions.warnings();
+    if is_json {
+        let document = json!({
+            "table": table,
+            "from": from,
+            "until": until,
+            "changes": found.matching,
+            "all_changes": found.all,
+            "warnings": warnings,
+        });
+        return document.to_string();
+    }
+    let mut lines = vec![format!(
+        "table {table} from {from} until {until}: {}",
+        found.matching
+    )];
+    if !conditions.is_empty() {
+        let matching = grouped(found.matching.total());
+        lines.push(format!(
+            "{matching} of {} changes match",
+            grouped(found.all)
+        ));
+    }
+    lines.extend(
+        warnings
+            .iter()
+            .map(|it| format!("warning: in this period, {it}")),
+    );
+    lines.join("\n")
 }
 
 /// Catches Ctrl-C and SIGTERM from now on. The future waits for one of them.
@@ -125,57 +178,38 @@ pub(super) fn interruption() -> Result<impl Future<Output = Failure>, Failure> {
     })
 }
 
-/// Returns `None` if the reader has closed the pipe.
-async fn print_all(job: &Job<'_>, filter: Option<&Filter>) -> Result<Option<Counts>, Failure> {
+#[derive(Default)]
+struct Found {
+    all: u64,
+    matching: Counts,
+}
+
+/// Adds the lines that match to the list.
+async fn collect(
+    job: &Job<'_>,
+    conditions: &mut Conditions,
+    list: &mut List,
+) -> Result<Found, Failure> {
     job.wait_until_ready().await?;
-    let bar = progress_bar();
-    let mut counts = Counts::default();
+    let bar = ProgressBar::new_spinner();
+    let mut found = Found::default();
     let mut token = None;
     loop {
         let page = job.page(token.as_deref()).await?;
-        let mut text = String::new();
         for change in &page.changes {
             let line: Line<'_> = repeat::parse(change.get().as_bytes())?;
-            if filter.map_or(Ok(true), |it| line.matches(it))? {
-                counts.add(line.kind());
-                text.extend([change.get(), "\n"]);
+            found.all += 1;
+            if conditions.matches(&line)? {
+                found.matching.add(line.kind());
+                list.add(change.get())?;
             }
         }
-        match print(text).await {
-            Ok(()) => bar.set_message(counts.to_string()),
-            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(None),
-            Err(error) => {
-                return Err(Failure::new(format!(
-                    "can't write to standard output: {error}"
-                )));
-            }
-        }
+        bar.set_message(found.matching.to_string());
         token = page.next_token;
         if token.is_none() {
-            return Ok(Some(counts));
+            return Ok(found);
         }
     }
-}
-
-/// It is hidden unless the lines go to a file, because it would mix with them on the screen.
-fn progress_bar() -> ProgressBar {
-    if std::fs::metadata("/dev/stdout").is_ok_and(|it| it.is_file()) {
-        ProgressBar::new_spinner()
-    } else {
-        ProgressBar::hidden()
-    }
-}
-
-/// Writes on another thread, so that a slow reader holds up neither the lease nor Ctrl-C. The
-/// runtime would wait for a thread of its own before the process ends.
-async fn print(text: String) -> io::Result<()> {
-    let (sender, written) = oneshot::channel();
-    std::thread::Builder::new().spawn(move || {
-        let mut out = io::stdout().lock();
-        let shown = output::terminal::safe_for(&out, text.as_bytes(), &[]);
-        let _ = sender.send(out.write_all(&shown).and_then(|()| out.flush()));
-    })?;
-    written.await.map_err(io::Error::other)?
 }
 
 #[cfg(test)]
@@ -189,7 +223,8 @@ mod tests {
                 table: "orders".into(),
                 from: from.into(),
                 until: until.into(),
-                condition: None,
+                conditions: conditions::Flags::default(),
+                file: None,
             };
             args.request(100_500)
         };

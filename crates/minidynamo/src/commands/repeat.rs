@@ -1,4 +1,4 @@
-//! Calls the operations of `changes` and `undo`, which are all safe to repeat.
+//! Calls the operations of `changes` and of the writer that are safe to repeat.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use super::backup::wait::TEMPORARY;
 use crate::failure::Failure;
 
 /// The pauses between the attempts of a call, before jitter.
-const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
+pub(super) const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
 
 /// Repeats a call while the cluster is unavailable or busy, or another write comes between.
 /// `limit` counts from the first failure, so that a router that hangs does not use it up.
@@ -29,21 +29,40 @@ pub(super) async fn call(
             Ok(response) => return Ok(response),
             Err(error) => Failure::from(error),
         };
-        let may_pass =
-            TEMPORARY.contains(&failure.exit) || failure.reason == Reason::ConditionFailed.as_str();
-        if !may_pass || first_failure.get_or_insert_with(Instant::now).elapsed() >= limit {
+        if !may_pass(&failure) || first_failure.get_or_insert_with(Instant::now).elapsed() >= limit
+        {
             return Err(explain(failure));
         }
-        sleep(backoff.take().mul_f64(rand::random_range(0.5..1.0))).await;
+        sleep(jittered(backoff.take())).await;
     }
 }
 
-/// Replaces an old router's error for an unknown operation.
-pub(super) fn explain(failure: Failure) -> Failure {
+/// Whether another attempt may succeed.
+pub(super) fn may_pass(failure: &Failure) -> bool {
+    TEMPORARY.contains(&failure.exit) || failure.reason == Reason::ConditionFailed.as_str()
+}
+
+pub(super) fn jittered(pause: Duration) -> Duration {
+    pause.mul_f64(rand::random_range(0.5..1.0))
+}
+
+/// Replaces an old router's error for an unknown operation. Removes what another error says about
+/// the request's body, which the user has not written.
+pub(super) fn explain(mut failure: Failure) -> Failure {
     if failure.message.contains("body: UnknownOperation") {
-        return Failure::new("the router is too old for this command: upgrade all routers");
+        return too_old();
+    }
+    if let Some(rest) = failure.message.strip_prefix("INVALID_REQUEST: body: ") {
+        let named = rest
+            .split_once("Exception: ")
+            .filter(|(name, _)| !name.contains(' '));
+        failure.message = named.map_or(rest, |(_, text)| text).to_owned();
     }
     failure
+}
+
+pub(super) fn too_old() -> Failure {
+    Failure::new("the router is too old for this command: upgrade all routers")
 }
 
 pub(super) fn parse<'a, T: Deserialize<'a>>(response: &'a [u8]) -> Result<T, Failure> {
@@ -61,5 +80,12 @@ mod tests {
         let error = client::Error::Service(api::Error::invalid("body", unknown));
         let message = explain(error.into()).message;
         assert!(message.contains("upgrade"), "{message}");
+    }
+
+    #[test]
+    fn an_error_begins_with_its_cause() {
+        let invalid = dynamodb::Error::new(dynamodb::Exception::InvalidExportTime, "too: early");
+        let error = client::Error::Service(api::Error::invalid("body", invalid));
+        assert_eq!(explain(error.into()), Failure::usage("too: early"));
     }
 }

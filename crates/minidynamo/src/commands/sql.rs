@@ -193,12 +193,11 @@ async fn execute(statement: &Statement, args: &Args, context: &Context) -> Resul
                 "hint: values are cut at `…`: --wide, or `wide` at the prompt, shows them whole",
             );
         }
-        if is_select
-            && items == 0
-            && let Some(advice) = advice::for_quotes(&statement.text)
-        {
-            output::remark(&format!("hint: {advice}"));
-        }
+    }
+    if ended.is_ok()
+        && let Some(advice) = advice::for_quotes(&statement.text)
+    {
+        output::remark(&format!("warning: {advice}"));
     }
     ended
 }

@@ -26,6 +26,11 @@ pub(crate) fn count(number: impl Into<u64>, noun: &str) -> String {
     }
 }
 
+/// A number with commas between its thousands: `3,000`.
+pub(crate) fn grouped(number: u64) -> String {
+    indicatif::HumanCount(number).to_string()
+}
+
 /// Ascending numbers, with ranges for successive ones: `0, 2-5`.
 fn ranges(numbers: &[u32]) -> String {
     let neighbours = numbers.chunk_by(|a, b| a.checked_add(1) == Some(*b));

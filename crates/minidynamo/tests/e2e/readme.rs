@@ -47,6 +47,11 @@ async fn the_drill_brings_back_a_deleted_table_and_a_lost_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn many_items_are_changed_and_brought_back_as_the_guide_shows() {
+    check_with_dev(&["docs/guides/many-items.md"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_encrypted_backup_is_verified_and_read_with_its_key() {
     check_with_dev(&["docs/operating/backup-encryption.md"]).await;
 }

@@ -1,4 +1,7 @@
-//! `changes` and `undo` survive kills, and `undo` overwrites no later write.
+//! `changes`, `undo` and `bulk` survive kills, and overwrite no later write.
+
+mod lossy;
+mod shop;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,10 +11,10 @@ use std::time::Duration;
 use client::Client;
 use futures::{StreamExt as _, stream};
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
+use self::lossy::Lossy;
 use crate::support::{Cluster, ClusterOptions, Output, binary, eventually};
 
 const WITHIN: Duration = Duration::from_secs(90);
@@ -82,6 +85,7 @@ fn spawn(cluster: &Cluster, routers: &[String], arguments: &[&str]) -> Child {
         .args(arguments);
     command
         .current_dir(cluster.directory.path())
+        .env("XDG_STATE_HOME", cluster.directory.path())
         .kill_on_drop(true);
     command
         .stdin(Stdio::null())
@@ -101,53 +105,8 @@ async fn finish(child: Child, code: i32) -> Value {
     serde_json::from_str(&output.stdout).unwrap_or_default()
 }
 
-/// Returns a time between the good writes and the bad ones.
-async fn fill_and_spoil(cluster: &Cluster, client: &Client) -> String {
-    let table = json!({
-        "KeySchema": [{ "AttributeName": "id", "KeyType": "HASH" }],
-        "AttributeDefinitions": [{ "AttributeName": "id", "AttributeType": "N" }],
-        "BillingMode": "PAY_PER_REQUEST",
-    });
-    call(client, "CreateTable", table).await;
-    stream::iter(0..ITEMS)
-        .for_each_concurrent(16, |id| write(client, id, good(id)))
-        .await;
-    let enabled = cluster.cli().ok(&["backup", "enable", "orders"]).await;
-    stream::iter(0..ITEMS)
-        .for_each_concurrent(16, |id| write(client, id, bad(id)))
-        .await;
-    let rest = enabled.split_once("from ").unwrap().1;
-    rest.split_once(" on").unwrap().0.to_owned()
-}
-
-/// Kills the command's only router between two pages. Returns the ids in the order of the lines.
-async fn save_changes(cluster: &mut Cluster, from: &str) -> Vec<usize> {
-    let arguments = ["changes", "orders", "--from", from, "--until=now"];
-    let mut child = spawn(cluster, &cluster.router_addresses()[..1], &arguments);
-    let mut pipe = BufReader::new(child.stdout.take().unwrap());
-    let mut text = String::new();
-    timeout(WITHIN, pipe.read_line(&mut text))
-        .await
-        .unwrap()
-        .unwrap();
-    cluster.routers[0].kill();
-    let (read, ()) = tokio::join!(
-        timeout(WITHIN, pipe.read_to_string(&mut text)),
-        cluster.start_all()
-    );
-    read.unwrap().unwrap();
-    finish(child, 0).await;
-    fs::write(cluster.directory.path().join("bad.jsonl"), &text).unwrap();
-    let lines = text
-        .lines()
-        .map(|line| serde_json::from_str::<Value>(line).unwrap());
-    lines
-        .map(|line| line["Keys"]["id"]["N"].as_str().unwrap().parse().unwrap())
-        .collect()
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn undo_beside_writers_and_kills_keeps_later_writes_and_a_second_run_changes_nothing() {
+/// Three data nodes, and three routers with a backup store.
+async fn start() -> Cluster {
     let mut cluster = ClusterOptions::new(3, 0)
         .session_timeout("3s")
         .prepare()
@@ -159,10 +118,66 @@ async fn undo_beside_writers_and_kills_keeps_later_writes_and_a_second_run_chang
         cluster.add_router(&[&store, "--default-shards=2"]);
     }
     cluster.start_all().await;
+    cluster
+}
+
+async fn create_table(client: &Client) {
+    let table = json!({
+        "KeySchema": [{ "AttributeName": "id", "KeyType": "HASH" }],
+        "AttributeDefinitions": [{ "AttributeName": "id", "AttributeType": "N" }],
+        "BillingMode": "PAY_PER_REQUEST",
+    });
+    call(client, "CreateTable", table).await;
+}
+
+/// Returns its first time.
+async fn begin_history(cluster: &Cluster) -> String {
+    let enabled = cluster.cli().ok(&["backup", "enable", "orders"]).await;
+    let rest = enabled.split_once("from ").unwrap().1;
+    rest.split_once(" on").unwrap().0.to_owned()
+}
+
+/// Returns a time between the good writes and the bad ones.
+async fn fill_and_spoil(cluster: &Cluster, client: &Client) -> String {
+    create_table(client).await;
+    stream::iter(0..ITEMS)
+        .for_each_concurrent(16, |id| write(client, id, good(id)))
+        .await;
+    let from = begin_history(cluster).await;
+    stream::iter(0..ITEMS)
+        .for_each_concurrent(16, |id| write(client, id, bad(id)))
+        .await;
+    from
+}
+
+/// Returns the ids in the order of the lines.
+async fn save_changes(cluster: &Cluster, routers: &[String], from: &str) -> Vec<usize> {
+    let arguments = [
+        "changes",
+        "orders",
+        "--from",
+        from,
+        "--until=now",
+        "--file=bad.jsonl",
+    ];
+    finish(spawn(cluster, routers, &arguments), 0).await;
+    let text = fs::read_to_string(cluster.directory.path().join("bad.jsonl")).unwrap();
+    text.lines().map(id_in).collect()
+}
+
+fn id_in(line: &str) -> usize {
+    let line: Value = serde_json::from_str(line).unwrap();
+    line["Keys"]["id"]["N"].as_str().unwrap().parse().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn undo_beside_writers_and_kills_keeps_later_writes_and_a_second_run_changes_nothing() {
+    let mut cluster = start().await;
     let routers = cluster.router_addresses();
     let client = Client::connect(&routers[2..]).unwrap();
     let from = fill_and_spoil(&cluster, &client).await;
-    let ids = save_changes(&mut cluster, &from).await;
+    let lossy = Lossy::start(&routers[..1], 1).await;
+    let ids = save_changes(&cluster, &lossy.addresses, &from).await;
     assert_eq!(ids.len(), ITEMS);
     let undo = |cluster: &Cluster, more: &[&str]| {
         spawn(cluster, &routers, &[&["undo", "orders"], more].concat())
@@ -186,20 +201,28 @@ async fn undo_beside_writers_and_kills_keeps_later_writes_and_a_second_run_chang
         wait_until_undone(&client, ids[150]).await;
         cluster.routers[1].kill();
     };
-    tokio::join!(finish(first, 4), writer, kills);
-    let after_first = states(&client).await;
-    for (id, found) in &after_first {
-        let expected = later.contains(id).then_some("later").or(good(*id));
+    let (first, (), ()) = tokio::join!(finish(first, 4), writer, kills);
+    for (id, found) in states(&client).await {
+        let expected = later.contains(&id).then_some("later").or(good(id));
         assert_eq!(found.as_deref(), expected, "item {id}");
     }
 
+    // A client deletes an item that has come back.
+    let deleted = (0..ITEMS)
+        .find(|id| bad(*id).is_none() && !later.contains(id))
+        .unwrap();
+    write(&client, deleted, None).await;
+    let after_first = states(&client).await;
     let second = finish(undo(&cluster, &["bad.jsonl", "--yes"]), 4).await;
     assert_eq!(second["undone"], 0);
-    assert_eq!(second["conflicts"], later.len());
+    assert_eq!(second["conflicts"], first["conflicts"]);
     assert_eq!(states(&client).await, after_first);
 
     let conflicts = second["conflicts_file"].as_str().unwrap();
-    finish(undo(&cluster, &[conflicts, "--yes", "--overwrite"]), 0).await;
+    let overwritten = finish(undo(&cluster, &[conflicts, "--yes", "--overwrite"]), 0).await;
+    assert_eq!(overwritten["undone"], first["conflicts"]);
+    let anew = ["bad.jsonl", "--yes", "--overwrite", "--ignore-journal"];
+    finish(undo(&cluster, &anew), 0).await;
     for (id, found) in states(&client).await {
         assert_eq!(found.as_deref(), good(id), "item {id}");
     }

@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use client::Reason;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::value::RawValue;
@@ -10,6 +11,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::commands::backup::wait::{self, Progress};
+use crate::commands::writer::next::word;
 use crate::commands::{Context, repeat};
 use crate::failure::Failure;
 
@@ -45,7 +47,8 @@ impl<'a> Job<'a> {
             from_time: f64,
             to_time: f64,
         }
-        let begun: Begun = call(context, "BeginChanges", request).await?;
+        let begun = call(context, "BeginChanges", request).await;
+        let begun: Begun = begun.map_err(|failure| with_cure(failure, table))?;
         let millis = |seconds: f64| (seconds * 1000.0).round() as u64;
         Ok(Self {
             context,
@@ -97,6 +100,24 @@ impl<'a> Job<'a> {
     fn status_request(&self) -> Value {
         json!({ "TableName": self.table, "ChangesId": self.id, "StatusOnly": true })
     }
+}
+
+/// The router's errors have DynamoDB's texts, which name none of our commands.
+fn with_cure(failure: Failure, table: &str) -> Failure {
+    let is_history = table.contains("/backup/");
+    if is_history && failure.message.contains("'tableName'") {
+        return repeat::too_old();
+    }
+    if failure.message.contains("recovery is not enabled") {
+        return failure.with_advice(&format!(
+            "`minidynamo backup enable {}` begins a history, and `minidynamo backup list` shows earlier ones",
+            word(table)
+        ));
+    }
+    if is_history || failure.reason == Reason::TableNotFound.as_str() {
+        return failure.with_advice("`minidynamo backup list` shows the histories, with the ARNs of those of deleted tables");
+    }
+    failure
 }
 
 async fn call<T: DeserializeOwned>(

@@ -1,25 +1,20 @@
-//! The line of a changed item, as `changes` prints it and `undo` reads it.
+//! The line of a changed item, as the cluster returns it, and the counts of such lines.
 
 use std::fmt;
 
-use dynamodb::json::Json;
-use dynamodb::partiql::Filter;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use crate::failure::Failure;
 use crate::output::units::count;
 
 /// Its items stay text. A missing image means "no item".
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Line<'a> {
+pub(super) struct Line<'a> {
     #[serde(borrow)]
-    pub(crate) keys: &'a RawValue,
+    pub(super) old_image: Option<&'a RawValue>,
     #[serde(borrow)]
-    pub(crate) old_image: Option<&'a RawValue>,
-    #[serde(borrow)]
-    pub(crate) new_image: Option<&'a RawValue>,
+    pub(super) new_image: Option<&'a RawValue>,
 }
 
 /// What the period has done to an item.
@@ -37,29 +32,9 @@ pub(crate) struct Counts {
     deletes: u64,
 }
 
-/// Reads `--where`.
-pub(super) fn filter(condition: &str) -> Result<Filter, Failure> {
-    Filter::parse(condition, Vec::new()).map_err(|error| in_condition(&error))
-}
-
-fn in_condition(error: &dynamodb::Error) -> Failure {
-    Failure::usage(format!("--where: {}", error.message))
-}
-
 impl Line<'_> {
     pub(super) fn kind(&self) -> Kind {
         Kind::of(self.old_image, self.new_image)
-    }
-
-    /// Whether one of its images matches.
-    pub(super) fn matches(&self, filter: &Filter) -> Result<bool, Failure> {
-        for image in self.old_image.iter().chain(&self.new_image) {
-            let matches = Json::parse(image.get().as_bytes()).and_then(|it| filter.matches(&it));
-            if matches.map_err(|error| in_condition(&error))? {
-                return Ok(true);
-            }
-        }
-        Ok(false)
     }
 }
 
@@ -95,32 +70,5 @@ impl fmt::Display for Counts {
         let inserts = count(self.inserts, "insert");
         let updates = count(self.updates, "update");
         write!(f, "{inserts}, {updates}, {}", count(self.deletes, "delete"))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_condition_judges_each_image_that_exists() {
-        let update = r#"{"Keys":{},"OldImage":{"a":{"N":"1"}},"NewImage":{"a":{"N":"2"}}}"#;
-        let insert = r#"{"Keys":{},"NewImage":{"a":{"N":"2"}}}"#;
-        for (line, condition, expected) in [
-            (update, "a = 1.0", true),
-            (update, "a > 1", true),
-            (update, "a = 1 AND a = 2", false),
-            (insert, "a IS MISSING", false),
-        ] {
-            let line: Line<'_> = serde_json::from_str(line).unwrap();
-            assert_eq!(
-                line.matches(&filter(condition).unwrap()),
-                Ok(expected),
-                "{condition}"
-            );
-        }
-        for condition in ["", "a", "a =", "a = ?", "a = 1 b", "a = 'b"] {
-            assert_eq!(filter(condition).unwrap_err().exit, 2, "{condition}");
-        }
     }
 }

@@ -12,6 +12,9 @@ use crate::output::{self, fit};
 /// What precedes the router's reason for refusing a statement.
 const PREFIX: &str = "INVALID_REQUEST: body: ValidationException: ";
 
+/// A part of DynamoDB's error for a write that names no single item.
+const WITHOUT_KEY: &str = "mandatory equality on all key attributes";
+
 /// The failure of a statement.
 pub(super) struct Mistake {
     pub(super) failure: Failure,
@@ -42,6 +45,12 @@ impl Mistake {
         let advice = match error.reason() {
             Some(Reason::TableNotFound) => advice::table(statement)
                 .map(|name| format!("table `{name}` was not found: see `minidynamo list-tables`")),
+            Some(Reason::InvalidRequest) if error.to_string().contains(WITHOUT_KEY) => {
+                let quotes = advice::for_quotes(statement);
+                Some(quotes.unwrap_or_else(|| {
+                    "to change all items that match, use `minidynamo bulk`".to_owned()
+                }))
+            }
             Some(Reason::InvalidRequest | Reason::ConditionFailed) => place
                 .as_ref()
                 .and_then(|place| {

@@ -1,6 +1,5 @@
 //! The prompt of `sql`.
 
-use std::fs;
 use std::path::PathBuf;
 
 use rustyline::completion::Completer;
@@ -15,7 +14,7 @@ use super::split::Splitter;
 use super::{Args, run_text};
 use crate::commands::{Context, list_tables, pages};
 use crate::failure::Failure;
-use crate::output;
+use crate::{output, state_directory};
 
 /// How many inputs the history keeps.
 const HISTORY: usize = 1000;
@@ -107,12 +106,7 @@ fn no_terminal(error: &dyn std::error::Error) -> Failure {
 
 /// Creates the file's folder. `None` if that fails, or the user has no home.
 fn history_file() -> Option<PathBuf> {
-    let variable =
-        |name| Some(PathBuf::from(std::env::var_os(name)?)).filter(|it| it.is_absolute());
-    let state = variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")?.join(".local/state")));
-    let folder = state?.join("minidynamo");
-    fs::create_dir_all(&folder).ok()?;
-    Some(folder.join("sql-history"))
+    Some(state_directory::create().ok()?.join("sql-history"))
 }
 
 /// An input that is no statement, and needs no semicolon.

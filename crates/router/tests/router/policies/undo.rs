@@ -47,8 +47,9 @@ async fn a_patch_is_an_update() {
     let table = send(router, "admin", "DescribeTable", &name).await;
     for (caller, key, answer) in [
         ("no-put", A, "Outcome"),
-        ("not-b", A, "Outcome"),
-        ("not-b", B, "dynamodb:UpdateItem"),
+        ("projecting", A, "Outcome"),
+        ("a", A, "Outcome"),
+        ("a", B, "dynamodb:UpdateItem"),
     ] {
         for is_dry in [false, true] {
             let request = json!({

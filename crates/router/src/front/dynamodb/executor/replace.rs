@@ -1,7 +1,7 @@
 //! `ReplaceItem` and `PatchItem`.
 
 use ::dynamodb::cost::Wanted;
-use ::dynamodb::replace::{NEVER, Outcome, ReplaceItem, Verdict};
+use ::dynamodb::replace::{Issuing, NEVER, Outcome, ReplaceItem, Verdict};
 use ::dynamodb::{Error, Exception, index};
 use model::{Action, Condition, Consistency, Write};
 
@@ -28,7 +28,12 @@ impl Executor<'_> {
         } else {
             self.read_first(table, request, &write).await?
         };
-        Ok(request.response(outcome, self.database().now_millis()))
+        let tenant = self.context.call.caller.tenant();
+        let issuing = Issuing {
+            now_millis: self.database().now_millis(),
+            scope: tenant.map_or(0, |it| it.own(&[]) as u32),
+        };
+        Ok(request.response(outcome, issuing))
     }
 
     async fn write_first(

@@ -1,3 +1,7 @@
+mod attributes;
+mod exports;
+mod second_run;
+
 use std::fs;
 use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
@@ -5,10 +9,12 @@ use std::path::Path;
 
 use flate2::write::GzEncoder;
 use items::{KeyAttribute, KeySchema, Kind};
-use model::job::ExportOptions;
-use serde_json::Value;
-use transfer::s3::{DataFile, SUMMARY};
+use serde_json::{Value, json};
 
+use super::files::{FileOptions, read_plan};
+use super::new_file::NewFile;
+use super::plan::Plan;
+use super::target::Target;
 use super::*;
 
 const METADATA: &str = r#""Metadata":{"TableId":{"S":"ours"},"TableName":{"S":"orders"},"View":{"S":"NEW_AND_OLD_IMAGES"}}"#;
@@ -18,33 +24,87 @@ fn line() -> String {
     format!(r#"{{{METADATA},"Keys":{{"id":{{"N":"1"}}}}{IMAGES}}}"#)
 }
 
-fn read_path(path: &Path, from_table: Option<&str>) -> Result<Plan, Failure> {
+fn target() -> Target {
     let partition = KeyAttribute {
         name: "id".into(),
         kind: Kind::N,
     };
-    let target = Target {
+    Target {
+        name: "orders".into(),
         id: "ours".into(),
         schema: KeySchema {
             partition,
             sort: None,
         },
         expiry: Some("a".into()),
-    };
-    Plan::read(path, &target, from_table)
+    }
+}
+
+/// An image from a text like `a=1 m.b=2`. `-` is none.
+fn image(id: u32, text: &str) -> Option<Value> {
+    let mut image = json!({ "id": { "N": id.to_string() } });
+    for pair in text.split_whitespace() {
+        let (path, number) = pair.split_once('=')?;
+        match path.split_once('.') {
+            Some((map, member)) => image[map]["M"][member] = json!({ "N": number }),
+            None => image[path] = json!({ "N": number }),
+        }
+    }
+    Some(image)
+}
+
+/// The line of an item with these [images](image).
+fn change(id: u32, old: &str, new: &str) -> Value {
+    let mut line: Value = serde_json::from_str(&format!("{{{METADATA}}}")).unwrap();
+    line["Keys"] = image(id, "").unwrap();
+    for (name, text) in [("OldImage", old), ("NewImage", new)] {
+        if let Some(image) = image(id, text) {
+            line[name] = image;
+        }
+    }
+    line
+}
+
+fn text_of(lines: &[Value]) -> String {
+    Vec::from_iter(lines.iter().map(Value::to_string)).join("\n")
+}
+
+fn read_path(path: &Path) -> Result<Plan, Failure> {
+    read_plan(
+        Verb::Undo,
+        &[path.to_owned()],
+        &target(),
+        &FileOptions::default(),
+    )
 }
 
 /// Empties the file after the first pass.
-fn read(content: impl AsRef<[u8]>, from_table: Option<&str>) -> Result<Plan, Failure> {
+fn read_with(
+    verb: Verb,
+    content: impl AsRef<[u8]>,
+    options: &FileOptions,
+) -> Result<Plan, Failure> {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, content).unwrap();
-    let plan = read_path(file.path(), from_table);
+    let plan = read_plan(verb, &[file.path().to_owned()], &target(), options);
     fs::write(&file, "").unwrap();
     plan
 }
 
+fn read(content: impl AsRef<[u8]>, from_table: Option<&str>) -> Result<Plan, Failure> {
+    let options = FileOptions {
+        from_table: from_table.map(str::to_owned),
+        ..FileOptions::default()
+    };
+    read_with(Verb::Undo, content, &options)
+}
+
 fn lines(plan: Result<Plan, Failure>) -> Vec<String> {
-    plan.unwrap().lines().unwrap().map(Result::unwrap).collect()
+    plan.unwrap()
+        .lines()
+        .unwrap()
+        .map(|it| it.unwrap().text)
+        .collect()
 }
 
 fn gzip(text: &str) -> Vec<u8> {
@@ -80,7 +140,8 @@ fn each_form_of_a_file_gives_the_same_lines() {
 
 #[test]
 fn a_bad_line_is_refused_with_its_number_and_cause() {
-    let with = |old, new| line().replacen(old, new, 1);
+    let with = |old: &str, new: &str| line().replacen(old, new, 1);
+    let large = format!(r#""S":"{}""#, "x".repeat(model::limits::MAX_ITEM_BYTES));
     for (bad, cause) in [
         (line()[..120].to_owned(), "this is no JSON"),
         ("text".into(), "this is no JSON object"),
@@ -110,6 +171,11 @@ fn a_bad_line_is_refused_with_its_number_and_cause() {
         ),
         (with("1", "3"), "OldImage has another key"),
         (with("5", "five"), "OldImage: "),
+        (with(r#""N":"5""#, &large), "its item is larger than 400 KB"),
+        (
+            with("View", r#"Paths":{"L":[]},"View"#),
+            "Paths in its Metadata must look like",
+        ),
         (
             line().replace('1', "2.0"),
             r#"the key {"id":{"N":"2"}} occurs twice"#,
@@ -134,68 +200,29 @@ fn the_summary_counts_what_ttl_will_delete_and_escapes_names() {
     for (time, is_expired) in [(now - 60, true), (now + 3600, false), (5, false)] {
         let plan = read(line().replace('5', &time.to_string()), None).unwrap();
         assert_eq!(
-            plan.summary("orders").contains("delete 1 old image"),
+            plan.preview.summary().contains("delete 1 old image"),
             is_expired
         );
     }
     let plan = read(line().replace(r#""a""#, r#""\n\u001b""#), None).unwrap();
-    assert!(plan.summary("orders").ends_with(r": \n\u{1b}"));
-}
-
-#[test]
-fn an_export_is_read_only_through_its_manifests() {
-    let bucket = tempfile::tempdir().unwrap();
-    let folder = bucket.path().join("export");
-    let content = gzip(&line().replace(METADATA, r#""Metadata":{}"#));
-    let listed = DataFile::new(".", &ExportOptions::default(), &content, 1);
-    let data = bucket.path().join(&listed.data_file_s3_key);
-    fs::create_dir(&folder).unwrap();
-    fs::create_dir(bucket.path().join("data")).unwrap();
-    fs::write(&data, content).unwrap();
-    fs::write(data.with_file_name("unlisted.json.gz"), "text").unwrap();
-    fs::write(
-        folder.join("manifest-files.json"),
-        json!(listed).to_string(),
-    )
-    .unwrap();
-    assert_refused(read_path(&folder, None), "no manifest-summary.json");
-    assert_refused(read_path(&data, None), "names no View");
-    let summary = r#"{"tableArn":"table/orders","tableId":"ours","itemCount":1,"outputFormat":"DYNAMODB_JSON",
-        "exportType":"INCREMENTAL_EXPORT","outputView":"NEW_AND_OLD_IMAGES"}"#;
-    for (old, new, cause) in [
-        ("INCREMENTAL", "FULL", "a full export"),
-        ("DYNAMODB_JSON", "ION", "Ion"),
-        ("NEW_AND_OLD_IMAGES", "NEW_IMAGE", "no old images"),
-        ("outputView", "other", "no outputView"),
-        ("ours", "theirs", "--from-table orders"),
-        ("1", "2", "counts 2 items"),
-    ] {
-        fs::write(folder.join(SUMMARY), summary.replace(old, new)).unwrap();
-        assert_refused(read_path(&folder, None), cause);
-    }
-    fs::write(folder.join(SUMMARY), summary).unwrap();
-    assert_eq!(lines(read_path(&folder, None)), [line()]);
-    assert_eq!(lines(read_path(&folder.join(SUMMARY), None)), [line()]);
-    let imported = transfer::Input::find(std::slice::from_ref(&folder));
-    assert!(imported.unwrap_err().message.contains("incremental"));
-    for (content, cause) in [(gzip(&line()), "checksum"), (Vec::new(), "it has 0 items")] {
-        fs::write(&data, content).unwrap();
-        assert_refused(read_path(&folder, None), cause);
-    }
-    fs::remove_file(&data).unwrap();
-    assert_refused(read_path(&folder, None), "is missing");
+    assert!(plan.preview.summary().ends_with(r": \n\u{1b} 1"));
 }
 
 #[test]
 fn the_file_of_conflicts_is_private_and_replaces_no_file() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("left.jsonl");
-    let prepare = |path: &Path| Conflicts::prepare("orders", Some(path), false);
+    let prepare = |path: &Path| NewFile::prepare("orders", "conflicts", "--conflicts", Some(path));
     assert!(prepare(&path.join("below")).is_err());
     assert_eq!(prepare(&path).unwrap().finish(), Ok(None));
     let mut conflicts = prepare(&path).unwrap();
     fs::write(&path, "input").unwrap();
-    assert_eq!(prepare(&path).unwrap_err().exit, 2);
+    assert_eq!(
+        NewFile::refuse_existing("--conflicts", Some(&path))
+            .unwrap_err()
+            .exit,
+        2
+    );
     conflicts.add(&line()).unwrap();
     let written = conflicts.finish().unwrap().unwrap();
     assert_eq!(fs::read_to_string(&path).unwrap(), "input");
@@ -203,5 +230,47 @@ fn the_file_of_conflicts_is_private_and_replaces_no_file() {
         fs::metadata(&written).unwrap().permissions().mode() & 0o777,
         0o600
     );
-    assert_eq!(lines(read_path(Path::new(&written), None)), [line()]);
+    assert_eq!(lines(read_path(Path::new(&written))), [line()]);
+}
+
+#[test]
+fn apply_refuses_a_line_that_has_lost_its_new_image() {
+    let mut line = change(1, "a=1", "-");
+    line["Metadata"]["EventName"] = json!({ "S": "MODIFY" });
+    let plan = read_with(Verb::Apply, line.to_string(), &FileOptions::default());
+    assert_refused(plan, "it has lost its NewImage");
+}
+
+#[test]
+fn a_list_that_lacks_lines_gets_a_warning() {
+    let of_list = |id, length: u32| {
+        let mut line = change(id, "a=1", "a=2");
+        line["Metadata"]["LineCount"] = json!({ "N": length.to_string() });
+        line
+    };
+    for (input, warning) in [
+        (vec![of_list(1, 2), of_list(2, 2)], None),
+        (vec![change(1, "a=1", "a=2")], None),
+        (
+            vec![of_list(1, 1), of_list(2, 3000)],
+            Some("1 of 3,000 lines"),
+        ),
+        (vec![], Some("the input is empty")),
+    ] {
+        let plan = read(text_of(&input), None).unwrap();
+        assert_eq!(plan.preview.warnings.len(), usize::from(warning.is_some()));
+        assert!(plan.preview.summary().contains(warning.unwrap_or_default()));
+        // A file of conflicts is a list of its own.
+        assert!(!lines(Ok(plan)).concat().contains("LineCount"));
+    }
+}
+
+#[test]
+fn a_word_reaches_the_next_command_unchanged() {
+    let text = "it's $HOME `id` \"x\" \\ * \u{e4}";
+    let script = format!("printf %s {}", next::word(text));
+    let output = std::process::Command::new("sh")
+        .args(["-c", &script])
+        .output();
+    assert_eq!(output.unwrap().stdout, text.as_bytes());
 }

@@ -1,4 +1,4 @@
-//! The table that `undo` writes to.
+//! The table that the writer writes to.
 
 use client::Reason;
 use items::{KeyAttribute, KeySchema};
@@ -9,19 +9,25 @@ use crate::commands::{Context, repeat};
 use crate::failure::Failure;
 use crate::output;
 
-pub(super) struct Target {
-    pub(super) id: String,
-    pub(super) schema: KeySchema,
+pub(in crate::commands) struct Target {
+    /// As the user has given it.
+    pub(in crate::commands) name: String,
+    pub(in crate::commands) id: String,
+    pub(in crate::commands) schema: KeySchema,
     /// The attribute of its TTL, if that is on.
-    pub(super) expiry: Option<String>,
+    pub(in crate::commands) expiry: Option<String>,
 }
 
 impl Target {
-    pub(super) async fn describe(context: &Context, name: &str) -> Result<Self, Failure> {
+    pub(in crate::commands) async fn describe(
+        context: &Context,
+        name: &str,
+    ) -> Result<Self, Failure> {
         let request = json!({ "TableName": name }).to_string();
         // A wrong address fails at once, as with other commands.
+        let described = context.client.dynamodb("DescribeTable", &request).await;
         let described: Value =
-            repeat::parse(&context.client.dynamodb("DescribeTable", &request).await?)?;
+            repeat::parse(&described.map_err(|error| repeat::explain(error.into()))?)?;
         let table = &described["Table"];
         let incomplete = || {
             Failure::new(format!(
@@ -31,6 +37,7 @@ impl Target {
         let keys = Schema::of(table).keys.into_iter();
         let mut keys = keys.map(|(name, kind)| KeyAttribute { name, kind });
         Ok(Self {
+            name: name.to_owned(),
             id: table["TableId"].as_str().ok_or_else(incomplete)?.to_owned(),
             schema: KeySchema {
                 partition: keys.next().ok_or_else(incomplete)?,

@@ -1,0 +1,137 @@
+//! Makes the plan of a statement: reads the items consistently, and evaluates it for each.
+//!
+//! The requests have no filter. The command must see the other items too, to notice a misspelt name.
+
+use std::fs::File;
+
+use dynamodb::item_file;
+use dynamodb::json::Json;
+use dynamodb::partiql::{BulkStatement, UnseenNames};
+use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use indicatif::ProgressBar;
+use items::Path;
+use serde_json::{Value, json};
+use transfer::changes::BOTH_IMAGES;
+
+use crate::commands::pages::Page;
+use crate::commands::writer::Verb;
+use crate::commands::writer::change::{Change, shown_key};
+use crate::commands::writer::plan::{NewPlan, Plan};
+use crate::commands::writer::preview::Preview;
+use crate::commands::writer::target::Target;
+use crate::commands::{Context, repeat};
+use crate::failure::Failure;
+
+/// How many requests run at once. A scan has this many segments.
+const READERS: usize = 4;
+
+/// The plan's warnings are about names that no item has.
+pub(super) async fn plan(
+    context: &Context,
+    target: &Target,
+    statement: &BulkStatement,
+    file: File,
+) -> Result<Plan, Failure> {
+    let segment = |number| json!({ "Segment": number, "TotalSegments": READERS });
+    let (operation, requests) = match statement.queries(&target.schema) {
+        Some(queries) => ("Query", queries),
+        None => ("Scan", (0..READERS).map(segment).collect()),
+    };
+    let readers = stream::iter(requests).map(|it| Box::pin(pages(context, target, operation, it)));
+    let mut pages = readers.flatten_unordered(READERS);
+
+    let mut metadata = Change::metadata_of(&target.id, &target.name, BOTH_IMAGES);
+    metadata["BulkId"] = json!({ "S": format!("{:016x}", rand::random::<u64>()) });
+    let mut planner = Planner {
+        target,
+        statement,
+        metadata,
+        changed: statement.changed(),
+        names: statement.names(),
+        plan: NewPlan::new(file, Preview::new(Verb::Bulk, target)),
+    };
+    let bar = ProgressBar::new_spinner();
+    let mut items = 0;
+    while let Some(page) = pages.try_next().await? {
+        for item in &page.items {
+            planner.add(item.get())?;
+        }
+        items += page.items.len();
+        bar.set_message(format!("{items} items read"));
+    }
+    if items > 0 {
+        planner.plan.preview.warnings = planner.names.warnings();
+    }
+    planner
+        .plan
+        .finish(&target.schema)
+        .map_err(|error| unwritable(&error))
+}
+
+/// All pages of a request.
+fn pages<'a>(
+    context: &'a Context,
+    target: &Target,
+    operation: &'static str,
+    mut request: Value,
+) -> impl Stream<Item = Result<Page, Failure>> + use<'a> {
+    request["TableName"] = target.name.as_str().into();
+    request["ConsistentRead"] = true.into();
+    stream::try_unfold(Some(request), move |request| async move {
+        let Some(mut request) = request else {
+            return Ok(None);
+        };
+        let text = request.to_string();
+        let response = repeat::call(&context.client, context.admin_timeout, operation, &text);
+        let mut page = Page::parse(&response.await?)?;
+        let next = page.last_evaluated_key.take().map(|key| {
+            request["ExclusiveStartKey"] = key;
+            request
+        });
+        Ok(Some((page, next)))
+    })
+}
+
+struct Planner<'a> {
+    target: &'a Target,
+    statement: &'a BulkStatement,
+    metadata: Value,
+    changed: Vec<Path>,
+    names: UnseenNames,
+    plan: NewPlan,
+}
+
+impl Planner<'_> {
+    fn add(&mut self, item: &str) -> Result<(), Failure> {
+        let schema = &self.target.schema;
+        let parsed = Json::parse(item.as_bytes()).and_then(|it| item_file::parse(&it, schema));
+        let (key, old) = parsed
+            .map_err(|error| Failure::new(format!("can't read the router's answer: {error}")))?;
+        self.names.see(&old);
+        let failed = |error: dynamodb::Error| {
+            let cure = self.statement.advice();
+            let key = shown_key(&old, schema);
+            Failure::usage(format!(
+                "the statement fails for the item {key}: {}; {cure}",
+                error.message
+            ))
+        };
+        if !self.statement.matches(&old).map_err(failed)? {
+            return Ok(());
+        }
+        let new = self.statement.evaluate(&old).map_err(failed)?;
+        let Some(change) = Change::planned(&self.metadata, schema, (key, old), new, &self.changed)
+        else {
+            self.plan.preview.unaffected += 1;
+            return Ok(());
+        };
+        self.plan.preview.count_attributes(&change);
+        self.plan.add(&change).map_err(|error| unwritable(&error))
+    }
+}
+
+fn unwritable(error: &std::io::Error) -> Failure {
+    Failure::new(format!(
+        "can't save the plan: {error}; set XDG_STATE_HOME, or TMPDIR for a dry run, to a directory with room for it"
+    ))
+}

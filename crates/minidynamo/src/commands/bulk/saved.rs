@@ -1,0 +1,278 @@
+//! A plan on the disk, so that a later run can go on with it.
+//!
+//! Each statement on a table has one private folder in the state directory. A run locks it. The
+//! record is written last and replaced atomically, so a plan exists whole or not at all.
+
+use std::fmt::Display;
+use std::fs::{self, File, TryLockError};
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use items::KeySchema;
+use ring::digest::{SHA256, digest};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::commands::writer::journal::{DAY_MILLIS, KEPT_DAYS};
+use crate::commands::writer::plan::Plan;
+use crate::commands::writer::shown;
+use crate::commands::writer::target::Target;
+use crate::failure::Failure;
+use crate::{moment, state_directory};
+
+const PLANS: &str = "plans";
+const LOCK: &str = "lock";
+const RECORD: &str = "plan.json";
+const LINES: &str = "lines.jsonl";
+/// The lines of a plan that the user has not confirmed yet.
+const NEW_LINES: &str = "new-lines.jsonl";
+const ID_DIGITS: usize = 16;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Record {
+    pub(super) table: String,
+    table_id: String,
+    schema: KeySchema,
+    /// `Statement` and `Parameters`. They also say which paths each write checks.
+    pub(super) request: Value,
+    /// The id of the journal that has the plan's progress.
+    journal: String,
+    pub(super) planned_millis: u64,
+    /// `None` while it is unfinished.
+    pub(super) ending: Option<Ending>,
+}
+
+/// What a plan has left for the user.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Ending {
+    pub(super) text: String,
+    pub(super) file: Option<String>,
+    pub(super) conflicts_file: Option<String>,
+}
+
+/// The folder of a plan, which this run has locked.
+#[derive(Debug)]
+pub(super) struct Folder {
+    id: String,
+    path: PathBuf,
+    _lock: File,
+}
+
+impl Record {
+    pub(super) fn new(target: &Target, request: Value, journal: String) -> Self {
+        Self {
+            table: target.name.clone(),
+            table_id: target.id.clone(),
+            schema: target.schema.clone(),
+            request,
+            journal,
+            planned_millis: moment::now(),
+            ending: None,
+        }
+    }
+
+    pub(super) fn target(&self) -> Target {
+        Target {
+            name: self.table.clone(),
+            id: self.table_id.clone(),
+            schema: self.schema.clone(),
+            expiry: None,
+        }
+    }
+
+    /// Fails unless this journal knows which lines the plan has written to this table.
+    pub(super) fn check(&self, table_id: &str, journal: &str) -> Result<(), &'static str> {
+        if self.table_id != table_id {
+            return Err("it is for another table of this name");
+        }
+        if self.journal != journal {
+            return Err("its journal was deleted");
+        }
+        if moment::now().saturating_sub(self.planned_millis) >= KEPT_DAYS * DAY_MILLIS {
+            return Err("the journal has forgotten its lines");
+        }
+        Ok(())
+    }
+
+    fn read(folder: &Path) -> Result<Option<Self>, Failure> {
+        let path = folder.join(RECORD);
+        let text = match fs::read(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            text => text.map_err(|error| unusable(&path, &error))?,
+        };
+        serde_json::from_slice(&text).map_err(|error| unusable(&path, &error))
+    }
+}
+
+impl Folder {
+    /// The folder of the statement with this identity. A dry run creates none.
+    pub(super) fn of(identity: &Value, is_dry: bool) -> Result<Option<Self>, Failure> {
+        let hash = digest(&SHA256, identity.to_string().as_bytes());
+        let bytes = hash.as_ref().iter().take(ID_DIGITS / 2);
+        let id = Vec::from_iter(bytes.map(|it| format!("{it:02x}"))).concat();
+        if is_dry {
+            let path = state_directory::path().map(|it| it.join(PLANS).join(&id));
+            return path
+                .filter(|it| it.is_dir())
+                .map(|it| Self::lock(&id, it))
+                .transpose();
+        }
+        let plans = state_directory::create().map_err(Failure::new)?.join(PLANS);
+        remove_old(&plans);
+        let path = plans.join(&id);
+        state_directory::create_private(&path).map_err(|error| unusable(&path, &error))?;
+        Self::lock(&id, path).map(Some)
+    }
+
+    /// The plan with this id.
+    pub(super) fn find(id: &str) -> Result<(Self, Record), Failure> {
+        let unknown = || {
+            Failure::usage(format!(
+                "there is no plan {}: give the id that `minidynamo bulk` has printed, as the same user on the same computer",
+                shown(id)
+            ))
+        };
+        let is_id = id.len() == ID_DIGITS && id.bytes().all(|it| it.is_ascii_hexdigit());
+        let path = state_directory::path()
+            .filter(|_| is_id)
+            .map(|it| it.join(PLANS).join(id));
+        let folder = Self::lock(id, path.filter(|it| it.is_dir()).ok_or_else(unknown)?)?;
+        let record = folder.record()?.ok_or_else(unknown)?;
+        Ok((folder, record))
+    }
+
+    fn lock(id: &str, path: PathBuf) -> Result<Self, Failure> {
+        let lock = create(&path.join(LOCK))?;
+        match lock.try_lock() {
+            Ok(()) => Ok(Self {
+                id: id.to_owned(),
+                path,
+                _lock: lock,
+            }),
+            Err(TryLockError::WouldBlock) => Err(Failure::new(
+                "another `minidynamo bulk` is running this statement: wait for it, or stop it",
+            )),
+            Err(TryLockError::Error(error)) => Err(unusable(&path, &error)),
+        }
+    }
+
+    pub(super) fn id(&self) -> &str {
+        &self.id
+    }
+
+    pub(super) fn record(&self) -> Result<Option<Record>, Failure> {
+        Record::read(&self.path)
+    }
+
+    /// The ids of the other unfinished plans on this table.
+    pub(super) fn other_unfinished(&self, table_id: &str) -> Vec<String> {
+        let is_unfinished = |folder: &PathBuf| {
+            let record = Record::read(folder).ok().flatten();
+            record.is_some_and(|it| it.table_id == table_id && it.ending.is_none())
+        };
+        let others = folders(&self.path.with_file_name("")).filter(|it| *it != self.path);
+        let ids = others.filter(is_unfinished);
+        ids.filter_map(|it| Some(it.file_name()?.to_str()?.to_owned()))
+            .collect()
+    }
+
+    pub(super) fn lines(&self) -> Result<File, Failure> {
+        let path = self.path.join(LINES);
+        File::open(&path).map_err(|error| unusable(&path, &error))
+    }
+
+    /// An empty file for the lines of a new plan.
+    pub(super) fn new_lines(&self) -> Result<File, Failure> {
+        create(&self.path.join(NEW_LINES))
+    }
+
+    /// Makes the [new lines](Self::new_lines) the folder's plan. An earlier one must have ended.
+    pub(super) fn save_new(&self, plan: &Plan, record: &Record) -> Result<(), Failure> {
+        let lines = self.path.join(LINES);
+        let renamed = plan
+            .sync()
+            .and_then(|()| fs::rename(self.path.join(NEW_LINES), &lines));
+        renamed
+            .and_then(|()| self.sync())
+            .map_err(|error| unusable(&lines, &error))?;
+        self.save(record)
+    }
+
+    /// Keeps only the record, because the lines have items.
+    pub(super) fn end(&self, mut record: Record, ending: &Ending) -> Result<(), Failure> {
+        record.ending = Some(ending.clone());
+        self.save(&record)?;
+        let lines = self.path.join(LINES);
+        fs::remove_file(&lines).map_err(|error| unusable(&lines, &error))
+    }
+
+    fn save(&self, record: &Record) -> Result<(), Failure> {
+        let path = self.path.join(RECORD);
+        let save = || -> io::Result<()> {
+            let mut file = tempfile::NamedTempFile::new_in(&self.path)?;
+            file.write_all(&serde_json::to_vec(record)?)?;
+            file.as_file().sync_all()?;
+            file.persist(&path)?;
+            self.sync()
+        };
+        save().map_err(|error| unusable(&path, &error))
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        File::open(&self.path)?.sync_all()
+    }
+}
+
+impl Drop for Folder {
+    fn drop(&mut self) {
+        let _ = fs::remove_file(self.path.join(NEW_LINES));
+    }
+}
+
+/// Cleans the folders that no run is using. An unfinished plan stays, because its lines may have the
+/// only copy of deleted items.
+fn remove_old(plans: &Path) {
+    let kept = Duration::from_millis(KEPT_DAYS * DAY_MILLIS);
+    for path in folders(plans) {
+        let age = path
+            .metadata()
+            .and_then(|it| it.modified())
+            .ok()
+            .and_then(|it| it.elapsed().ok());
+        // A younger folder may be about to get its lock.
+        if age.is_some_and(|it| it.as_millis() > DAY_MILLIS.into())
+            && let Ok(folder) = Folder::lock("", path)
+            && age.is_some_and(|it| it > kept)
+            && folder
+                .record()
+                .is_ok_and(|record| record.is_none_or(|it| it.ending.is_some()))
+        {
+            let _ = fs::remove_dir_all(&folder.path);
+        }
+    }
+}
+
+fn folders(plans: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let entries = fs::read_dir(plans).into_iter().flatten();
+    entries.flatten().map(|it| it.path())
+}
+
+fn create(path: &Path) -> Result<File, Failure> {
+    let mut options = File::options();
+    options
+        .read(true)
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600);
+    options.open(path).map_err(|error| unusable(path, &error))
+}
+
+fn unusable(path: &Path, cause: &dyn Display) -> Failure {
+    Failure::new(format!(
+        "can't use the plan's file {}: {cause}",
+        path.display()
+    ))
+}

@@ -1,0 +1,209 @@
+//! A line, as the writer holds it.
+
+use dynamodb::item_file;
+use dynamodb::json::Json;
+use dynamodb::replace::paths;
+use items::{EncodedItem, KeySchema, Path};
+use model::Key;
+use serde_json::{Value, json};
+use transfer::changes::{BOTH_IMAGES, NEW_IMAGE};
+
+use super::{Direction, shown};
+use crate::commands::changes::line::Kind;
+
+/// The members of `Metadata` that say when, or by which `bulk`, a change was made.
+pub(in crate::commands) const ORIGINS: [&str; 2] = ["WriteTimestampMicros", "BulkId"];
+pub(super) const UNCERTAIN: &str = "Uncertain";
+
+#[derive(Debug, Clone)]
+pub(in crate::commands) struct Change {
+    /// Without `Paths`. It names table and view also for the line of an export, so that a conflict
+    /// is valid input.
+    pub(in crate::commands) metadata: Value,
+    pub(super) key: Key,
+    pub(super) keys: EncodedItem,
+    pub(super) old: Option<EncodedItem>,
+    pub(super) new: Option<EncodedItem>,
+    /// The paths to compare and write. `None`: the whole item.
+    pub(super) paths: Option<Vec<Path>>,
+}
+
+impl Change {
+    /// Reads a line's key, images and paths. Its `Metadata` stays as it is.
+    pub(super) fn parse(line: &Json<'_>, schema: &KeySchema) -> Result<Self, String> {
+        let item = |name: &str, json| {
+            let parsed = item_file::parse(json, schema);
+            parsed.map_err(|error| format!("{name}: {}", shown(&error.message)))
+        };
+        let keys = line.get("Keys").ok_or("it has no Keys")?;
+        let (key, keys) = item("Keys", keys)?;
+        if keys.iter().count() > schema.attributes().count() {
+            return Err("Keys has an attribute that is no key of the table".to_owned());
+        }
+        let image = |name| match line.get(name).map(|it| item(name, it)).transpose()? {
+            Some((found, _)) if found != key => Err(format!("{name} has another key than Keys")),
+            found => Ok(found.map(|(_, image)| image)),
+        };
+        let old = image("OldImage")?;
+        let new = image("NewImage")?;
+        let mut metadata = serde_json::to_value(line.get("Metadata")).unwrap_or_default();
+        let paths = metadata.as_object_mut().and_then(|it| it.remove("Paths"));
+        Ok(Self {
+            metadata,
+            key,
+            keys,
+            old,
+            new,
+            paths: paths.as_ref().map(parse_paths).transpose()?,
+        })
+    }
+
+    /// The line of `bulk` for an item that it has read. `None` if the statement changes nothing.
+    /// `changed` has the paths that the statement sets or removes.
+    pub(in crate::commands) fn planned(
+        metadata: &Value,
+        schema: &KeySchema,
+        (key, old): (Key, EncodedItem),
+        new: Option<EncodedItem>,
+        changed: &[Path],
+    ) -> Option<Self> {
+        let mut change = Self {
+            metadata: metadata.clone(),
+            key,
+            keys: keys_of(&old, schema),
+            old: Some(old),
+            new,
+            paths: None,
+        };
+        let event = if change.is_update() {
+            "MODIFY"
+        } else {
+            "REMOVE"
+        };
+        change.metadata["EventName"] = json!({ "S": event });
+        if change.is_update() {
+            change.paths = Some(change.differing(changed));
+        }
+        (change.old != change.new).then_some(change)
+    }
+
+    /// The `Metadata` that every line has.
+    pub(in crate::commands) fn metadata_of(table_id: &str, table: &str, view: &str) -> Value {
+        json!({ "TableId": { "S": table_id }, "TableName": { "S": table }, "View": { "S": view } })
+    }
+
+    /// Whether its view has no old images, so that there is nothing to compare.
+    pub(super) fn is_blind(&self) -> bool {
+        self.metadata["View"]["S"] != BOTH_IMAGES
+    }
+
+    /// Notes that an earlier write of the line may have been applied.
+    pub(in crate::commands) fn mark_uncertain(&mut self) {
+        self.metadata[UNCERTAIN] = json!({ "BOOL": true });
+    }
+
+    pub(super) fn is_uncertain(&self) -> bool {
+        self.metadata[UNCERTAIN]["BOOL"] == true
+    }
+
+    pub(super) fn is_update(&self) -> bool {
+        self.old.is_some() && self.new.is_some()
+    }
+
+    pub(super) fn kind(&self) -> Kind {
+        match &self.new {
+            Some(_) if self.metadata["View"]["S"] == NEW_IMAGE => Kind::Update,
+            None => Kind::Delete,
+            new => Kind::of(self.old.as_ref(), new.as_ref()),
+        }
+    }
+
+    /// The image that the item should have before the write.
+    pub(super) fn expected(&self, direction: Direction) -> Option<&EncodedItem> {
+        match direction {
+            Direction::Backward => self.new.as_ref(),
+            Direction::Forward => self.old.as_ref(),
+        }
+    }
+
+    /// The image that the item gets.
+    pub(super) fn wanted(&self, direction: Direction) -> Option<&EncodedItem> {
+        match direction {
+            Direction::Backward => self.old.as_ref(),
+            Direction::Forward => self.new.as_ref(),
+        }
+    }
+
+    /// See [`paths::differences`]. Empty unless it is an update.
+    pub(super) fn differences(&self) -> Vec<Path> {
+        let images = self.old.as_ref().zip(self.new.as_ref());
+        images.map_or_else(Vec::new, |(old, new)| {
+            paths::differences(&old.decode(), &new.decode())
+        })
+    }
+
+    /// Those of these paths at which its images differ. Empty unless it is an update.
+    pub(super) fn differing(&self, chosen: &[Path]) -> Vec<Path> {
+        let (Some(old), Some(new)) = (&self.old, &self.new) else {
+            return Vec::new();
+        };
+        let old = old.decode();
+        let new = new.decode();
+        let differs = |path: &&Path| paths::get(&old, path) != paths::get(&new, path);
+        chosen.iter().filter(differs).cloned().collect()
+    }
+
+    pub(in crate::commands) fn shown_key(&self) -> String {
+        shown(&text_of(&self.keys))
+    }
+
+    /// Its text, as `changes` prints it, without the line's end.
+    pub(in crate::commands) fn line(&self) -> String {
+        let mut metadata = self.metadata.clone();
+        if let Some(chosen) = &self.paths {
+            let texts = chosen.iter().map(|it| json!({ "S": paths::text(it) }));
+            metadata["Paths"] = json!({ "L": Vec::from_iter(texts) });
+        }
+        let mut line = format!(r#"{{"Metadata":{metadata}"#);
+        add_item(&mut line, "Keys", Some(&self.keys));
+        add_item(&mut line, "OldImage", self.old.as_ref());
+        add_item(&mut line, "NewImage", self.new.as_ref());
+        line + "}"
+    }
+}
+
+/// Adds a member to the text of an object that has one already.
+pub(super) fn add_item(object: &mut String, name: &str, item: Option<&EncodedItem>) {
+    if let Some(item) = item {
+        object.extend([",\"", name, "\":", &text_of(item)]);
+    }
+}
+
+/// An item's key, for a message.
+pub(in crate::commands) fn shown_key(item: &EncodedItem, schema: &KeySchema) -> String {
+    shown(&text_of(&keys_of(item, schema)))
+}
+
+fn keys_of(item: &EncodedItem, schema: &KeySchema) -> EncodedItem {
+    let is_key = |name: &str| schema.attributes().any(|it| it.name == name);
+    EncodedItem::of_values(item.iter().filter(|(name, _)| is_key(name)))
+}
+
+fn text_of(item: &EncodedItem) -> String {
+    let mut json = Vec::new();
+    item_file::write(item.as_bytes(), &mut json);
+    String::from_utf8_lossy(&json).into_owned()
+}
+
+fn parse_paths(member: &Value) -> Result<Vec<Path>, String> {
+    const FORM: &str = r#"Paths in its Metadata must look like {"L":[{"S":"price"}]}"#;
+    let texts = member["L"]
+        .as_array()
+        .filter(|it| !it.is_empty())
+        .ok_or(FORM)?;
+    let parse = |text: &Value| {
+        let path = paths::parse(text["S"].as_str().ok_or(FORM)?);
+        path.map_err(|error| format!("Paths in its Metadata: {}", error.message))
+    };
+    texts.iter().map(parse).collect()
+}

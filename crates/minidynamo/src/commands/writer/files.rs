@@ -1,0 +1,240 @@
+//! `undo` and `apply`, which take their lines from files.
+
+use std::path::PathBuf;
+
+use client::Reason;
+
+use super::check::Checker;
+use super::choice::Choice;
+use super::input::{self, Stop};
+use super::journal::Journal;
+use super::new_file::NewFile;
+use super::next::NextCommand;
+use super::plan::{NewPlan, Plan, unusable_copy};
+use super::preview::Preview;
+use super::tally::Tally;
+use super::target::Target;
+use super::write::Writer;
+use super::{Options, Verb};
+use crate::commands::Context;
+use crate::commands::changes::interruption;
+use crate::failure::Failure;
+use crate::output;
+use crate::output::units::count;
+
+const WITHOUT_JOURNAL: &str =
+    "a second run would also put back the items that clients have deleted since";
+
+#[derive(Debug, Default, clap::Args)]
+pub(in crate::commands) struct FileOptions {
+    /// Compare and write only this attribute, or this member of a map, like address.city. May be repeated
+    #[arg(long = "attribute", value_name = "PATH")]
+    pub(super) attributes: Vec<String>,
+    /// Compare and write only the attributes and members in which a line's images differ
+    #[arg(long, conflicts_with = "attributes")]
+    pub(super) all_attributes: bool,
+    /// Also write the items that have changed again. They lose their later writes, or only those to the chosen attributes
+    #[arg(long)]
+    pub(super) overwrite: bool,
+    /// Accept the changes of another table with this name
+    #[arg(long, value_name = "NAME")]
+    pub(super) from_table: Option<String>,
+    /// Also write the lines that an earlier run has finished
+    #[arg(long)]
+    pub(super) ignore_journal: bool,
+    #[command(flatten)]
+    pub(super) common: Options,
+}
+
+/// Shows the plan on standard error, and prints the result.
+pub(in crate::commands) async fn run(
+    verb: Verb,
+    table: &str,
+    inputs: &[PathBuf],
+    options: &FileOptions,
+    context: &Context,
+) -> Result<(), Failure> {
+    let is_dry = options.common.dry_run;
+    let not_begun = |failure: Failure| failure.with_advice("nothing was written");
+    let target = Target::describe(context, table).await?;
+    NewFile::refuse_existing("--conflicts", options.common.conflicts.as_deref())?;
+    let mut conflicts = NewFile::conflicts(table, &options.common)?;
+    let mut plan = read_plan(verb, inputs, &target, options).map_err(not_begun)?;
+    let journal = open_journal(options, &mut plan.preview).map_err(not_begun)?;
+    let mut writer = Writer::new(context, verb, &target, &options.common, &journal);
+    writer.overwrites = options.overwrite;
+    writer.ignores_journal = options.ignore_journal;
+    writer.prepare(&plan).await.map_err(not_begun)?;
+    options.common.ask(
+        &plan.preview,
+        &question(verb, options, &plan.preview),
+        context,
+    )?;
+
+    let mut tally = Tally::default();
+    let written = writer
+        .run(&plan, interruption()?, &mut tally, &mut conflicts)
+        .await;
+    written.map_err(|failure| {
+        let again = if is_dry || (journal.is_kept() && !options.ignore_journal) {
+            "it is safe to run the command again"
+        } else {
+            WITHOUT_JOURNAL
+        };
+        failure.with_advice(&format!(
+            "so far: {}; {again}",
+            tally.describe(verb, is_dry)
+        ))
+    })?;
+    let file = conflicts.finish()?;
+    if context.json() {
+        let document = tally.document(verb, table, is_dry, &plan.preview, file.as_deref());
+        output::print(&document.to_string())?;
+    } else {
+        for remark in tally.remarks() {
+            output::remark(&remark);
+        }
+        output::print(&format!("table {table}: {}", tally.describe(verb, is_dry)))?;
+        if tally.skipped > 0 {
+            output::remark(
+                "hint: --ignore-journal also takes the lines that an earlier run has finished",
+            );
+        }
+        for warning in &plan.preview.warnings {
+            output::remark(&format!("warning: {warning}"));
+        }
+    }
+    let next = file.as_deref().map(|file| {
+        let mut command = NextCommand::of_file(verb, table, file, context);
+        if options.ignore_journal {
+            command = command.with("--ignore-journal");
+        }
+        let command = command.with_value("--from-table", options.from_table.as_ref());
+        (file, command.with_value("--rate", options.common.rate))
+    });
+    verdict(verb, &tally, next, options, &plan.preview)
+}
+
+/// Checks the whole input, and copies the lines to write.
+pub(super) fn read_plan(
+    verb: Verb,
+    inputs: &[PathBuf],
+    target: &Target,
+    options: &FileOptions,
+) -> Result<Plan, Failure> {
+    let mut choice = Choice::new(&options.attributes, options.all_attributes, &target.schema)?;
+    let checker = Checker {
+        target,
+        direction: verb.direction(),
+        from_table: options.from_table.as_deref(),
+        overwrites: options.overwrite,
+    };
+    // It has no name, so nothing else changes it, and it disappears with the process.
+    let copy = tempfile::tempfile().map_err(|error| unusable_copy(&error))?;
+    let mut plan = NewPlan::new(copy, Preview::new(verb, target));
+    let warnings = input::read(inputs, &checker, &mut |mut change| {
+        // An export also lists the items that were written without a change.
+        if change.old == change.new && !change.is_blind() {
+            return Ok(());
+        }
+        plan.preview.count_attributes(&change);
+        if !choice.choose(&mut change).map_err(Stop::Line)? {
+            plan.preview.unaffected += 1;
+            return Ok(());
+        }
+        plan.add(&change)
+            .map_err(|error| Stop::Other(unusable_copy(&error)))
+    })?;
+    plan.preview.warnings = warnings;
+    if plan.preview.counts.total() + plan.preview.unaffected > 0 {
+        choice.refuse_unused(&plan.preview.changed_attributes())?;
+    }
+    plan.finish(&target.schema)
+        .map_err(|error| unusable_copy(&error))
+}
+
+/// Without a journal, the command warns and goes on. But one that it can't read may have these lines.
+fn open_journal(options: &FileOptions, preview: &mut Preview) -> Result<Journal, Failure> {
+    let may_exist = Journal::may_exist();
+    let failure = match Journal::of_user(options.common.dry_run) {
+        Ok(journal) => return Ok(journal),
+        Err(failure) => failure,
+    };
+    if may_exist && !options.ignore_journal {
+        return Err(failure.with_advice(
+            "it may have lines that an earlier run has finished: remove the cause, or add --ignore-journal",
+        ));
+    }
+    preview
+        .warnings
+        .push(format!("{}: {WITHOUT_JOURNAL}", failure.message));
+    Journal::temporary()
+}
+
+fn question(verb: Verb, options: &FileOptions, preview: &Preview) -> String {
+    let has_paths = preview.sample.as_ref().is_some_and(|it| it.paths.is_some());
+    let start = if verb == Verb::Undo { "Undo" } else { "Apply" };
+    match (
+        options.overwrite,
+        has_paths && !preview.may_choose_attributes(),
+    ) {
+        (false, _) => format!("{start} these changes?"),
+        (true, true) => {
+            format!("{start} these changes, and discard later writes to these attributes?")
+        }
+        (true, false) => {
+            format!("{start} these changes, and discard all later writes to these items?")
+        }
+    }
+}
+
+/// Fails if items remain. `next` is the file with their lines, and the command that takes it.
+fn verdict(
+    verb: Verb,
+    tally: &Tally,
+    next: Option<(&str, NextCommand)>,
+    options: &FileOptions,
+    preview: &Preview,
+) -> Result<(), Failure> {
+    if tally.refused > 0 {
+        let then = match next {
+            Some((_, command)) if options.overwrite => {
+                format!("run {}", command.with("--overwrite"))
+            }
+            Some((_, command)) => format!("run {command}"),
+            None => format!("{} them", verb.name()),
+        };
+        let items = count(tally.refused, "item");
+        return Err(Failure::new(format!(
+            "the cluster refused {items}: remove the cause, then {then}"
+        )));
+    }
+    let Some((file, command)) = next.filter(|_| !options.common.dry_run) else {
+        return Ok(());
+    };
+    let items = count(tally.conflicts, "item");
+    let mut parts = vec![format!("left {items} with later writes: see {file}")];
+    if preview.may_choose_attributes() {
+        let by_attribute = command.clone().with("--attribute").with("NAME");
+        parts.push(format!(
+            "to keep the writes to other attributes, run {by_attribute}"
+        ));
+    }
+    // That flag does not help a path whose item or map is gone.
+    if !options.overwrite || preview.sample.as_ref().is_some_and(|it| it.paths.is_none()) {
+        parts.push(format!(
+            "to discard those writes, run {}",
+            command.with("--overwrite")
+        ));
+    }
+    Err(conflict(parts.join("; ")))
+}
+
+/// The failure of a run that has left conflicts.
+pub(in crate::commands) fn conflict(message: String) -> Failure {
+    Failure {
+        exit: Reason::ConditionFailed.exit_code(),
+        reason: Reason::ConditionFailed.as_str(),
+        message,
+    }
+}

@@ -1,0 +1,131 @@
+//! A file of lines for the user: the conflicts, or what `bulk` has written.
+//!
+//! It is created with its first line, for its owner only. It never replaces a file, which could be
+//! the input, but adds a number to its name.
+
+use std::fs::File;
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+
+use super::Options;
+use crate::failure::Failure;
+
+/// A table's name may be longer than a file's.
+const MAX_NAME_CHARACTERS: usize = 200;
+
+#[derive(Debug, Default)]
+pub(in crate::commands) struct NewFile {
+    /// `None` if the lines are dropped.
+    path: Option<PathBuf>,
+    /// The flag that names the file.
+    flag: &'static str,
+    file: Option<File>,
+}
+
+impl NewFile {
+    /// Fails if the user has named a file that exists.
+    pub(in crate::commands) fn refuse_existing(
+        flag: &str,
+        given: Option<&Path>,
+    ) -> Result<(), Failure> {
+        match given.filter(|it| it.symlink_metadata().is_ok()) {
+            Some(path) => Err(Failure::usage(format!(
+                "{} exists: give {flag} a new file",
+                path.display()
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// The file of conflicts. A dry run writes only one that is given.
+    pub(in crate::commands) fn conflicts(table: &str, options: &Options) -> Result<Self, Failure> {
+        if options.dry_run && options.conflicts.is_none() {
+            return Ok(Self::default());
+        }
+        Self::prepare(
+            table,
+            "conflicts",
+            "--conflicts",
+            options.conflicts.as_deref(),
+        )
+    }
+
+    /// Fails if the file could not be created. Unless it is `given`, its name is `TABLE-KIND.jsonl`.
+    pub(in crate::commands) fn prepare(
+        table: &str,
+        kind: &str,
+        flag: &'static str,
+        given: Option<&Path>,
+    ) -> Result<Self, Failure> {
+        let path = match given {
+            Some(path) => path.to_owned(),
+            None => {
+                // The table may be given by its ARN.
+                let name = table.rsplit('/').next().unwrap_or(table);
+                format!("{name:.MAX_NAME_CHARACTERS$}-{kind}.jsonl").into()
+            }
+        };
+        tempfile::tempfile_in(folder_of(&path)).map_err(|error| unwritable(&path, flag, &error))?;
+        Ok(Self {
+            path: Some(path),
+            flag,
+            file: None,
+        })
+    }
+
+    pub(in crate::commands) fn add(&mut self, line: &str) -> Result<(), Failure> {
+        let Some(path) = &mut self.path else {
+            return Ok(());
+        };
+        let file = match &mut self.file {
+            Some(file) => file,
+            None => self
+                .file
+                .insert(create(path).map_err(|error| unwritable(path, self.flag, &error))?),
+        };
+        let written = file.write_all(format!("{line}\n").as_bytes());
+        written.map_err(|error| unwritable(path, self.flag, &error))
+    }
+
+    /// Returns the file's path if it has lines.
+    pub(in crate::commands) fn finish(self) -> Result<Option<String>, Failure> {
+        let Some((path, file)) = self.path.zip(self.file) else {
+            return Ok(None);
+        };
+        let synced = file
+            .sync_all()
+            .and_then(|()| File::open(folder_of(&path))?.sync_all());
+        synced.map_err(|error| unwritable(&path, self.flag, &error))?;
+        Ok(Some(path.display().to_string()))
+    }
+}
+
+pub(in crate::commands) fn folder_of(file: &Path) -> PathBuf {
+    Path::new(".").join(file.parent().unwrap_or(file))
+}
+
+/// Adds a number to a path that is taken.
+fn create(path: &mut PathBuf) -> io::Result<File> {
+    let stem = path.file_stem().unwrap_or_default().display().to_string();
+    let mut number = 1_u64;
+    loop {
+        match File::options()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&*path)
+        {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => number += 1,
+            created => return created,
+        }
+        path.set_file_name(format!("{stem}-{number}.jsonl"));
+    }
+}
+
+fn unwritable(path: &Path, flag: &str, error: &io::Error) -> Failure {
+    Failure::new(format!(
+        "can't write {}: {error}; choose another file with {flag}",
+        path.display()
+    ))
+}

@@ -1,0 +1,177 @@
+//! Incremental exports as the input.
+
+use model::job::ExportOptions;
+use transfer::changes::{BOTH_IMAGES, NEW_IMAGE};
+use transfer::s3::{DataFile, SUMMARY};
+
+use super::*;
+
+/// Writes an export whose period is between these hours. Returns its folder.
+fn export(bucket: &Path, hours: [u32; 2], view: &str, changes: &[Value]) -> PathBuf {
+    let without_metadata = |line: &Value| {
+        let mut line = line.clone();
+        line["Metadata"] = json!({});
+        line
+    };
+    let content = gzip(&text_of(&Vec::from_iter(
+        changes.iter().map(without_metadata),
+    )));
+    let count = changes.len() as u64;
+    let listed = DataFile::new(".", &ExportOptions::default(), &content, count);
+    fs::create_dir_all(bucket.join("data")).unwrap();
+    fs::write(bucket.join(&listed.data_file_s3_key), content).unwrap();
+    let [from, to] = hours.map(|it| format!("2026-03-01T{it:02}:00:00.000Z"));
+    let summary = json!({
+        "tableArn": "table/orders", "tableId": "ours", "itemCount": count,
+        "outputFormat": "DYNAMODB_JSON", "exportType": "INCREMENTAL_EXPORT", "outputView": view,
+        "exportFromTime": from, "exportToTime": to,
+    });
+    let folder = tempfile::tempdir_in(bucket).unwrap().keep();
+    fs::write(
+        folder.join("manifest-files.json"),
+        json!(listed).to_string(),
+    )
+    .unwrap();
+    fs::write(folder.join(SUMMARY), summary.to_string()).unwrap();
+    folder
+}
+
+fn apply(inputs: &[&PathBuf], overwrite: bool) -> Result<Plan, Failure> {
+    let options = FileOptions {
+        overwrite,
+        ..FileOptions::default()
+    };
+    let inputs = Vec::from_iter(inputs.iter().copied().cloned());
+    read_plan(Verb::Apply, &inputs, &target(), &options)
+}
+
+#[test]
+fn exports_are_folded_into_the_first_old_image_and_the_last_new_one() {
+    let bucket = tempfile::tempdir().unwrap();
+    let export = |hours, changes: &[Value]| export(bucket.path(), hours, BOTH_IMAGES, changes);
+    let first = export(
+        [1, 2],
+        &[
+            change(1, "a=1", "a=2"),
+            change(2, "-", "a=1"),
+            change(3, "a=1", "-"),
+        ],
+    );
+    let second = export(
+        [2, 3],
+        &[
+            change(2, "a=1", "-"),
+            change(4, "-", "-"),
+            change(5, "a=1", "a=2"),
+        ],
+    );
+    let third = export(
+        [3, 4],
+        &[
+            change(1, "a=2", "a=3"),
+            change(3, "-", "a=7"),
+            change(5, "a=2", "a=1"),
+        ],
+    );
+    let folded = lines(apply(&[&third, &first, &second], false));
+    let folded = Vec::from_iter(
+        folded
+            .iter()
+            .map(|it| serde_json::from_str::<Value>(it).unwrap()),
+    );
+    assert_eq!(folded, [change(1, "a=1", "a=3"), change(3, "a=1", "a=7")]);
+
+    let twice = export([4, 5], &[change(1, "a=3", "a=4"), change(1, "a=4", "a=5")]);
+    assert_refused(apply(&[&third, &twice], false), "occurs twice");
+}
+
+#[test]
+fn exports_must_follow_each_other() {
+    let bucket = tempfile::tempdir().unwrap();
+    let export = |hours, view| export(bucket.path(), hours, view, &[change(1, "-", "a=1")]);
+    let first = export([1, 3], BOTH_IMAGES);
+    let foreign = export([3, 4], BOTH_IMAGES);
+    let summary = fs::read_to_string(foreign.join(SUMMARY)).unwrap();
+    fs::write(foreign.join(SUMMARY), summary.replace("ours", "theirs")).unwrap();
+    for (second, cause) in [
+        (
+            export([4, 5], BOTH_IMAGES),
+            "add an export from 2026-03-01 03:00:00.000 UTC",
+        ),
+        (export([2, 5], BOTH_IMAGES), "overlap"),
+        (first.clone(), "overlap"),
+        (export([3, 4], NEW_IMAGE), "different views"),
+        (foreign, "different tables"),
+        (bucket.path().join("lines.jsonl"), "names no period"),
+    ] {
+        assert_refused(apply(&[&second, &first], true), cause);
+    }
+}
+
+#[test]
+fn without_old_images_only_whole_items_are_overwritten() {
+    let bucket = tempfile::tempdir().unwrap();
+    let changes = [change(1, "-", "a=1"), change(2, "-", "-")];
+    let folder = export(bucket.path(), [1, 2], NEW_IMAGE, &changes);
+    assert_refused(apply(&[&folder], false), "add --overwrite");
+    let plan = apply(&[&folder], true).unwrap();
+    assert_eq!(
+        plan.preview.counts.to_string(),
+        "0 inserts, 1 update, 1 delete"
+    );
+
+    // Its lines keep their view in a file of conflicts.
+    let saved = lines(Ok(plan)).join("\n");
+    assert_refused(read(&saved, None), "no old images");
+    let mut options = FileOptions {
+        overwrite: true,
+        ..FileOptions::default()
+    };
+    assert_eq!(lines(read_with(Verb::Apply, &saved, &options)).len(), 2);
+    options.all_attributes = true;
+    assert_refused(read_with(Verb::Apply, &saved, &options), "only whole items");
+}
+
+#[test]
+fn an_export_is_read_only_through_its_manifests() {
+    let bucket = tempfile::tempdir().unwrap();
+    let folder = bucket.path().join("export");
+    let content = gzip(&line().replace(METADATA, r#""Metadata":{}"#));
+    let listed = DataFile::new(".", &ExportOptions::default(), &content, 1);
+    let data = bucket.path().join(&listed.data_file_s3_key);
+    fs::create_dir(&folder).unwrap();
+    fs::create_dir(bucket.path().join("data")).unwrap();
+    fs::write(&data, content).unwrap();
+    fs::write(data.with_file_name("unlisted.json.gz"), "text").unwrap();
+    fs::write(
+        folder.join("manifest-files.json"),
+        json!(listed).to_string(),
+    )
+    .unwrap();
+    assert_refused(read_path(&folder), "no manifest-summary.json");
+    assert_refused(read_path(&data), "names no View");
+    let summary = r#"{"tableArn":"table/orders","tableId":"ours","itemCount":1,"outputFormat":"DYNAMODB_JSON",
+        "exportType":"INCREMENTAL_EXPORT","outputView":"NEW_AND_OLD_IMAGES"}"#;
+    for (old, new, cause) in [
+        ("INCREMENTAL", "FULL", "a full export"),
+        ("DYNAMODB_JSON", "ION", "Ion"),
+        ("NEW_AND_OLD_IMAGES", "NEW_IMAGE", "no old images"),
+        ("outputView", "other", "no outputView"),
+        ("ours", "theirs", "--from-table orders"),
+        ("1", "2", "counts 2 items"),
+    ] {
+        fs::write(folder.join(SUMMARY), summary.replace(old, new)).unwrap();
+        assert_refused(read_path(&folder), cause);
+    }
+    fs::write(folder.join(SUMMARY), summary).unwrap();
+    assert_eq!(lines(read_path(&folder)), [line()]);
+    assert_eq!(lines(read_path(&folder.join(SUMMARY))), [line()]);
+    let imported = transfer::Input::find(std::slice::from_ref(&folder));
+    assert!(imported.unwrap_err().message.contains("minidynamo apply"));
+    for (content, cause) in [(gzip(&line()), "checksum"), (Vec::new(), "it has 0 items")] {
+        fs::write(&data, content).unwrap();
+        assert_refused(read_path(&folder), cause);
+    }
+    fs::remove_file(&data).unwrap();
+    assert_refused(read_path(&folder), "is missing");
+}

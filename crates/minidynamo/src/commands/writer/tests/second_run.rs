@@ -1,0 +1,192 @@
+//! The journal, and what a run makes of its entries.
+
+use dynamodb::replace::paths;
+
+use super::super::change::Change;
+use super::super::journal::{DAY_MILLIS, Journal, KEPT_DAYS, LineId};
+use super::super::plan::read_line;
+use super::super::progress::{Attempt, Caution, Course, Progress};
+use super::*;
+use crate::moment;
+use Direction::{Backward, Forward};
+
+fn parsed(line: &Value) -> Change {
+    read_line(&line.to_string(), &target().schema).unwrap()
+}
+
+/// `*` stands for the whole item.
+fn with_paths(change: &Change, texts: &str) -> Change {
+    let chosen = texts.split(' ').map(|it| paths::parse(it).unwrap());
+    Change {
+        paths: (texts != "*").then(|| chosen.collect()),
+        ..change.clone()
+    }
+}
+
+fn attempt(direction: Direction) -> Attempt {
+    Attempt {
+        direction,
+        token: u128::MAX - 1,
+        issued_millis: 1000,
+        scope: Some(0),
+    }
+}
+
+#[test]
+fn a_run_takes_the_paths_that_no_run_in_its_direction_has_finished() {
+    let line = parsed(&change(
+        1,
+        "a=1 b=1 m.x=1 m.y=1",
+        "a=0 b=0 m.x=0 m.y=0 n.z=0",
+    ));
+    for (earlier, chosen, left) in [
+        (&[][..], "a b", "a b"),
+        (&[(Backward, "a")], "a b", "b"),
+        (&[(Backward, "a")], "*", "*"),
+        (&[(Backward, "*")], "a m.x", ""),
+        (&[(Backward, "m")], "m.x", ""),
+        (&[(Backward, "m.x")], "m", "m"),
+        (&[(Backward, "m.x"), (Backward, "m.y")], "m", ""),
+        (&[(Backward, "a b m n")], "*", ""),
+        (&[(Backward, "n.z")], "n", "n"),
+        (&[(Forward, "*")], "*", "*"),
+        (&[(Backward, "*"), (Forward, "a")], "a b", "a"),
+        (
+            &[(Backward, "n"), (Forward, "n.z"), (Backward, "n.z")],
+            "n",
+            "n",
+        ),
+    ] {
+        let mut progress = Progress::default();
+        for (direction, finished) in earlier {
+            progress.finish(&with_paths(&line, finished), *direction);
+        }
+        let mut change = with_paths(&line, chosen);
+        let found = progress
+            .narrow(&mut change, Backward)
+            .then_some(change.paths);
+        let expected = (!left.is_empty()).then(|| with_paths(&line, left).paths);
+        assert_eq!(found, expected, "{earlier:?} {chosen}");
+    }
+}
+
+#[test]
+fn a_write_with_an_unknown_outcome_is_never_made_anew_where_that_could_harm() {
+    let deleted = parsed(&change(1, "a=1", "-"));
+    let updated = parsed(&change(1, "a=1", "a=2"));
+    let mut named = deleted.clone();
+    named.mark_uncertain();
+    let soon = attempt(Forward);
+    let late = Attempt {
+        issued_millis: 200_000,
+        ..soon
+    };
+    let of_other_key = Attempt {
+        scope: Some(7),
+        ..soon
+    };
+    let back = attempt(Backward);
+    for (change, caution, next, course) in [
+        (&deleted, Caution::NoSecondInsert, back, Course::LookOnly),
+        (&deleted, Caution::UnlessNamed, back, Course::LookOnly),
+        (&named, Caution::NoSecondInsert, back, Course::LookOnly),
+        (&named, Caution::UnlessNamed, back, Course::Write),
+        (&deleted, Caution::None, back, Course::Write),
+        (&deleted, Caution::NoSecondInsert, soon, Course::Write),
+        (&updated, Caution::NoSecondInsert, back, Course::Write),
+        (&updated, Caution::Exact, soon, Course::Repeat(soon)),
+        (&updated, Caution::Exact, late, Course::LookFirst),
+        (&updated, Caution::AtMostOnce, soon, Course::Repeat(soon)),
+        (&updated, Caution::AtMostOnce, late, Course::Uncertain),
+        (
+            &updated,
+            Caution::AtMostOnce,
+            of_other_key,
+            Course::Uncertain,
+        ),
+    ] {
+        let mut progress = Progress::default();
+        assert_eq!(progress.course(change, caution, next), Course::Write);
+        progress.begun = Some(attempt(next.direction));
+        assert_eq!(
+            progress.course(change, caution, next),
+            course,
+            "{caution:?} {next:?}"
+        );
+    }
+}
+
+#[test]
+fn a_line_is_identified_by_its_table_images_and_origin() {
+    let line = change(1, "a=1", "a=2");
+    let id = |line: &Value| LineId::of("ours", &parsed(line));
+    let with = |name: &str, value: Value| {
+        let mut line = line.clone();
+        line["Metadata"][name] = value;
+        line
+    };
+    assert_ne!(LineId::of("theirs", &parsed(&line)), id(&line));
+    for (other, is_same) in [
+        (change(1, "a=1.0", "a=2"), true),
+        (with("Paths", json!({ "L": [{ "S": "a" }] })), true),
+        (with("LineCount", json!({ "N": "5" })), true),
+        (with("WriteTimestampMicros", json!({ "N": "5" })), false),
+        (with("BulkId", json!({ "S": "5" })), false),
+        (change(1, "a=2", "a=1"), false),
+        (change(2, "a=1", "a=2"), false),
+    ] {
+        assert_eq!(id(&other) == id(&line), is_same, "{other}");
+    }
+    // Journals store it, so it never changes.
+    assert_eq!(
+        format!("{:02x?}", id(&line)).replace(", ", ""),
+        "LineId([c43ea9000599bb9dde7a93011e2d27a87f12649bba69238095a1d09e])"
+    );
+}
+
+#[test]
+fn the_journal_is_private_shared_by_runs_and_forgets_old_lines() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("journal");
+    let line = LineId::of("ours", &parsed(&change(1, "a=1", "-")));
+    let progress = Progress {
+        marks: vec![1, 0],
+        begun: Some(attempt(Backward)),
+    };
+    let first = Journal::open(&path, false).unwrap();
+    let second = Journal::open(&path, false).unwrap();
+    assert_eq!(first.id(), second.id());
+    let failed = first.batch(|| {
+        first
+            .put(line, &progress)
+            .and(Err::<(), _>(Failure::new("no")))
+    });
+    assert!(failed.is_err());
+    assert_eq!(second.get(line), Ok(Progress::default()));
+
+    first.batch(|| first.put(line, &progress)).unwrap();
+    for file in fs::read_dir(&folder).unwrap() {
+        assert_eq!(
+            file.unwrap().metadata().unwrap().permissions().mode() & 0o777,
+            0o600
+        );
+    }
+    for (days, expected) in [
+        (KEPT_DAYS - 1, progress),
+        (KEPT_DAYS + 1, Progress::default()),
+    ] {
+        second
+            .forget_old_lines(moment::now() + days * DAY_MILLIS)
+            .unwrap();
+        assert_eq!(first.get(line), Ok(expected));
+    }
+
+    let damaged = folder.path().join("damaged");
+    fs::write(&damaged, "x".repeat(5000)).unwrap();
+    assert!(
+        Journal::open(&damaged, false)
+            .unwrap_err()
+            .message
+            .contains("damaged")
+    );
+}

@@ -1,0 +1,317 @@
+//! Writes the lines of a plan, many at once. Their keys differ, so their order is free.
+//!
+//! The writer works in rounds. One batch of the journal notes the calls that have ended, and those
+//! that the round starts. While the disk syncs, more calls end, so a slow disk makes larger batches.
+
+use std::cell::Cell;
+use std::pin::pin;
+use std::time::Duration;
+
+use dynamodb::partiql::BulkStatement;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
+use tokio::time::{Instant, sleep_until};
+
+use super::call::{Call, End, is_of_one_item};
+use super::journal::{Journal, LineId};
+use super::new_file::NewFile;
+use super::plan::{Line, Plan};
+use super::progress::{Attempt, Caution, Course, Progress};
+use super::tally::Tally;
+use super::target::Target;
+use super::{Options, Verb};
+use crate::commands::Context;
+use crate::commands::backup::wait;
+use crate::failure::Failure;
+use crate::moment;
+
+const MAX_CALLS: usize = 128;
+/// For a statement that reads what it sets. A kill can leave this many lines uncertain.
+const MAX_CALLS_AT_MOST_ONCE: usize = 32;
+/// No call starts while the running ones have this much JSON.
+const MAX_BYTES: usize = 4 << 20;
+/// A round reads at most this many lines, so that it holds the journal briefly.
+const MAX_LINES_IN_ROUND: usize = 1024;
+/// If the cluster refuses so many lines, the writer goes by this computer's clock.
+const MAX_PROBES: usize = 100;
+/// `--rate` catches up with a delay up to this one, because timers are coarse.
+const MAX_BACKLOG: Duration = Duration::from_millis(20);
+/// After Ctrl-C or an error, the running calls get this long to learn their outcomes.
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(in crate::commands) struct Writer<'a> {
+    pub(super) context: &'a Context,
+    pub(super) verb: Verb,
+    pub(super) target: &'a Target,
+    pub(super) options: &'a Options,
+    pub(super) journal: &'a Journal,
+    pub(super) overwrites: bool,
+    pub(super) ignores_journal: bool,
+    /// The statement of `bulk`.
+    pub(in crate::commands) statement: Option<&'a BulkStatement>,
+    /// By how many milliseconds the cluster's clock is ahead.
+    clock_offset: i64,
+    /// The scope of this caller's identities, if the router has named it.
+    scope: Option<u32>,
+    /// No call starts, and none is sent again unless its outcome is unknown.
+    pub(super) is_stopping: Cell<bool>,
+}
+
+/// How many calls may start.
+struct Room {
+    calls: usize,
+    max_calls: usize,
+    bytes: usize,
+    /// The time between two calls.
+    gap: Duration,
+    next_start: Instant,
+}
+
+impl<'a> Writer<'a> {
+    pub(in crate::commands) fn new(
+        context: &'a Context,
+        verb: Verb,
+        target: &'a Target,
+        options: &'a Options,
+        journal: &'a Journal,
+    ) -> Self {
+        Self {
+            context,
+            verb,
+            target,
+            options,
+            journal,
+            overwrites: false,
+            ignores_journal: false,
+            statement: None,
+            clock_offset: 0,
+            scope: None,
+            is_stopping: Cell::new(false),
+        }
+    }
+
+    /// Learns the cluster's time from the dry run of a line. Fails if the router is too old for this plan.
+    pub(in crate::commands) async fn prepare(&mut self, plan: &Plan) -> Result<(), Failure> {
+        let first = plan
+            .lines()?
+            .take(MAX_PROBES)
+            .map(|line| line.map(|it| it.change));
+        for change in plan.preview.sample.clone().map(Ok).into_iter().chain(first) {
+            let response = match self.look(&change?).await {
+                Err(failure) if is_of_one_item(&failure) => continue,
+                response => response?,
+            };
+            if let Some(issuing) = response.issuing {
+                self.clock_offset = issuing.now_millis.wrapping_sub(moment::now()).cast_signed();
+                self.scope = Some(issuing.scope);
+            }
+            break;
+        }
+        Ok(())
+    }
+
+    /// Goes on until all lines have ended, a call fails, or `interrupted` is ready. `conflicts` gets
+    /// the lines that were not written.
+    pub(in crate::commands) async fn run(
+        &self,
+        plan: &Plan,
+        interrupted: impl Future<Output = Failure>,
+        tally: &mut Tally,
+        conflicts: &mut NewFile,
+    ) -> Result<(), Failure> {
+        let mut interrupted = pin!(interrupted);
+        let bar = wait::bar("items");
+        bar.set_length(plan.preview.counts.total());
+        let mut lines = plan.lines()?.peekable();
+        let mut room = Room::new(self.caution(), self.options.rate);
+        let mut calls = FuturesUnordered::new();
+        let mut ended: Vec<(Call, End)> = Vec::new();
+        let mut stop: Option<(Failure, Instant)> = None;
+        loop {
+            for (call, end) in &ended {
+                room.release(call);
+                let failure = match end {
+                    End::Failed(failure) => Some(failure.clone()),
+                    End::Conflict | End::Refused(_) | End::Uncertain => {
+                        conflicts.add(&call.left_line()).err()
+                    }
+                    End::Written | End::DoneAlready => None,
+                };
+                stop = stop.or(failure.map(|it| self.stop(it)));
+                tally.add(&call.change, end);
+            }
+            let started = self.journal.batch(|| {
+                ended
+                    .drain(..)
+                    .try_for_each(|(call, end)| self.note_end(&call, &end))?;
+                self.start(&mut lines, &mut room, tally)
+            });
+            for mut call in started? {
+                calls.push(async move {
+                    let end = self.call(&mut call).await;
+                    (call, end)
+                });
+            }
+            bar.set_position(tally.total());
+
+            let may_start = stop.is_none() && lines.peek().is_some();
+            if calls.is_empty() && !may_start {
+                return stop.map_or(Ok(()), |(failure, _)| Err(failure));
+            }
+            let stop_by = stop.as_ref().map(|(_, deadline)| *deadline);
+            tokio::select! {
+                biased;
+                failure = &mut interrupted, if stop.is_none() => stop = Some(self.stop(failure)),
+                Some(first) = calls.next() => ended.push(first),
+                () = room.until_free(), if may_start => {}
+                () = sleep_until(stop_by.unwrap_or_else(Instant::now)), if stop_by.is_some() => calls.clear(),
+            }
+            // The connection's task delivers the responses that have arrived meanwhile.
+            tokio::task::yield_now().await;
+            while let Some(Some(next)) = calls.next().now_or_never() {
+                ended.push(next);
+            }
+        }
+    }
+
+    /// Returns the failure, and the time by which the running calls must end.
+    fn stop(&self, failure: Failure) -> (Failure, Instant) {
+        self.is_stopping.set(true);
+        (failure, Instant::now() + STOP_TIMEOUT)
+    }
+
+    /// Reads lines while there is room, and notes their writes as begun.
+    fn start(
+        &self,
+        lines: &mut impl Iterator<Item = Result<Line, Failure>>,
+        room: &mut Room,
+        tally: &mut Tally,
+    ) -> Result<Vec<Call>, Failure> {
+        let direction = self.verb.direction();
+        let caution = self.caution();
+        let mut started = Vec::new();
+        for _ in 0..MAX_LINES_IN_ROUND {
+            if self.is_stopping.get() || !room.is_free() {
+                break;
+            }
+            let Some(Line { text, mut change }) = lines.next().transpose()? else {
+                break;
+            };
+            let id = LineId::of(&self.target.id, &change);
+            let mut progress = self.journal.get(id)?;
+            if !self.ignores_journal && !progress.narrow(&mut change, direction) {
+                tally.skipped += 1;
+                continue;
+            }
+            let next = self.new_attempt();
+            let course = progress.course(&change, caution, next);
+            let attempt = match course {
+                _ if self.options.dry_run => None,
+                Course::Write => {
+                    progress.begun = Some(next);
+                    self.journal.put(id, &progress)?;
+                    progress.begun
+                }
+                Course::Repeat(attempt) => Some(attempt),
+                Course::LookOnly | Course::LookFirst | Course::Uncertain => None,
+            };
+            let call = Call {
+                id,
+                change,
+                text,
+                course,
+                attempt,
+                is_in_doubt: attempt.is_some() && course != Course::Write,
+            };
+            room.take(&call);
+            started.push(call);
+        }
+        Ok(started)
+    }
+
+    fn note_end(&self, call: &Call, end: &End) -> Result<(), Failure> {
+        let is_finished = matches!(end, End::Written | End::DoneAlready);
+        let has_failed = call.attempt.is_some() && !call.is_in_doubt && *end != End::Uncertain;
+        if self.options.dry_run || !(is_finished || has_failed) {
+            return Ok(());
+        }
+        self.journal.change(call.id, |progress: &mut Progress| {
+            if is_finished {
+                progress.finish(&call.change, self.verb.direction());
+            }
+            // Another run may have begun the line meanwhile.
+            if is_finished || progress.begun == call.attempt {
+                progress.begun = None;
+            }
+        })
+    }
+
+    fn caution(&self) -> Caution {
+        match self.statement {
+            Some(statement) if statement.reads_what_it_sets() => Caution::AtMostOnce,
+            Some(_) => Caution::Exact,
+            None if self.ignores_journal => Caution::None,
+            None if self.overwrites => Caution::UnlessNamed,
+            None => Caution::NoSecondInsert,
+        }
+    }
+
+    pub(super) fn new_attempt(&self) -> Attempt {
+        Attempt {
+            direction: self.verb.direction(),
+            token: rand::random(),
+            issued_millis: self.now_millis(),
+            scope: self.scope,
+        }
+    }
+
+    /// The cluster's time.
+    pub(super) fn now_millis(&self) -> u64 {
+        moment::now().saturating_add_signed(self.clock_offset)
+    }
+}
+
+impl Room {
+    fn new(caution: Caution, rate: Option<u32>) -> Self {
+        Self {
+            calls: 0,
+            max_calls: match caution {
+                Caution::AtMostOnce => MAX_CALLS_AT_MOST_ONCE,
+                _ => MAX_CALLS,
+            },
+            bytes: 0,
+            gap: rate.map_or(Duration::ZERO, |rate| Duration::from_secs(1) / rate),
+            next_start: Instant::now(),
+        }
+    }
+
+    fn is_full(&self) -> bool {
+        self.calls >= self.max_calls || self.bytes >= MAX_BYTES
+    }
+
+    fn is_free(&self) -> bool {
+        !self.is_full() && self.next_start <= Instant::now()
+    }
+
+    /// Never ends if a call must end first.
+    async fn until_free(&self) {
+        if self.is_full() {
+            std::future::pending::<()>().await;
+        }
+        if !self.is_free() {
+            sleep_until(self.next_start).await;
+        }
+    }
+
+    fn take(&mut self, call: &Call) {
+        let lost = self.next_start.elapsed().saturating_sub(MAX_BACKLOG);
+        self.next_start += lost + self.gap;
+        self.calls += 1;
+        self.bytes += call.text.len();
+    }
+
+    fn release(&mut self, call: &Call) {
+        self.calls -= 1;
+        self.bytes -= call.text.len();
+    }
+}
