@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::internal::data_node_client::DataNodeClient;
+use api::internal::data_node_server::{DataNode, DataNodeServer};
 use environment::{Network, Socket};
 use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
@@ -97,6 +98,13 @@ fn limited(channel: NodeChannel) -> Client {
     DataNodeClient::new(channel)
         .max_decoding_message_size(MAX_REPORT_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES)
+}
+
+/// Creates a data node's end of such clients, with the same limits.
+pub fn server_of<S: DataNode>(service: Arc<S>) -> DataNodeServer<S> {
+    DataNodeServer::from_arc(service)
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_REPORT_BYTES)
 }
 
 /// Keep-alive detects a node that disappeared without closing the connection. The connect timeout

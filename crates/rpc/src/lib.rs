@@ -36,7 +36,7 @@ pub mod recipient;
 mod timing;
 
 pub use answer::{Answer, Outcome};
-pub use connect::{Client, channel, client_for, client_of, connect};
+pub use connect::{Client, channel, client_for, client_of, connect, server_of};
 pub use distance::DISTANT;
 pub use multiplexer::NotSent;
 pub use pool::{ConnectionPool, Standing};

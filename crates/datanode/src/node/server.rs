@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::internal::data_node_server::DataNodeServer;
 use environment::{AnswerHttp1, Incoming, Memory, MessageLimits, Messages, Refusal};
 use locks::watch;
 use model::limits;
@@ -48,9 +47,7 @@ pub(super) async fn serve(
     mut stop: watch::Receiver<bool>,
 ) -> Result<(), String> {
     let only_for = OnlyFor(service.node);
-    let service = DataNodeServer::from_arc(service)
-        .max_decoding_message_size(limits::MAX_MESSAGE_BYTES)
-        .max_encoding_message_size(limits::MAX_REPORT_BYTES);
+    let service = rpc::server_of(service);
     let server = tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(Duration::from_secs(2)))
         .http2_keepalive_timeout(Some(Duration::from_secs(2)))

@@ -3,13 +3,15 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use api::internal::data_node_server::{DataNode, DataNodeServer};
+use api::internal::data_node_server::DataNode;
 use api::internal::{self, OperationBatch, ResultBatch};
 use environment::{Incoming, Socket};
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, StreamExt as _};
+use model::limits::{MAX_MESSAGE_BYTES, MAX_REPORT_BYTES};
 use model::{Consistency, Read, Response};
 use tokio::time::timeout;
+use tonic::service::interceptor::InterceptedService;
 use tonic::{Request, Response as Reply, Streaming};
 
 use super::*;
@@ -41,6 +43,8 @@ struct Echo {
     /// The number of operations that arrived, and the addresses that were connected to.
     asked: Arc<AtomicUsize>,
     connected: Arc<Mutex<Vec<String>>>,
+    /// The size of the text in its report.
+    report_bytes: usize,
 }
 
 impl Network for Echo {
@@ -53,8 +57,9 @@ impl Network for Echo {
         let only_for = OnlyFor(if has_moved { NodeId(2) } else { NODE });
         let (near, far) = tokio::io::duplex(1 << 16);
         let incoming = stream::once(async { std::io::Result::Ok(Socket::new(far)) });
+        let service = crate::server_of(Arc::new(self.clone()));
         let server = tonic::transport::Server::builder()
-            .add_service(DataNodeServer::with_interceptor(self.clone(), only_for))
+            .add_service(InterceptedService::new(service, only_for))
             .serve_with_incoming(incoming.chain(stream::pending()));
         tokio::spawn(server);
         Box::pin(async { Ok(Socket::new(near)) })
@@ -121,7 +126,10 @@ impl DataNode for Echo {
         &self,
         _: Request<internal::DescribeRequest>,
     ) -> Results<internal::DescribeResponse> {
-        Err(Status::unimplemented("describe"))
+        Ok(Reply::new(internal::DescribeResponse {
+            trouble: "x".repeat(self.report_bytes),
+            ..internal::DescribeResponse::default()
+        }))
     }
 
     async fn verify(
@@ -310,4 +318,22 @@ fn a_node_that_answers_for_another_is_noticed() {
         mutants::Mutant("AnswersForAnotherNode"),
         a_client_connects_again_only_after_it_has_reached_another_node
     ));
+}
+
+#[tokio::test]
+async fn a_node_s_report_may_be_larger_than_other_messages_up_to_its_own_limit() {
+    for (report_bytes, expected) in [
+        (MAX_MESSAGE_BYTES + 1, Ok(MAX_MESSAGE_BYTES + 1)),
+        (MAX_REPORT_BYTES - 16, Ok(MAX_REPORT_BYTES - 16)),
+        (MAX_REPORT_BYTES + 1, Err(tonic::Code::OutOfRange)),
+    ] {
+        let node: Arc<dyn Network> = Arc::new(Echo {
+            report_bytes,
+            ..Echo::default()
+        });
+        let mut client = crate::client_for(NODE, &node, "here:1", &Timing::default()).unwrap();
+        let report = client.describe(internal::DescribeRequest::default()).await;
+        let bytes = report.map(|it| it.get_ref().trouble.len());
+        assert_eq!(bytes.map_err(|it| it.code()), expected);
+    }
 }
