@@ -173,7 +173,8 @@ impl Folder {
         let ids: Vec<_> = ids.iter().copied().collect();
         for some in ids.chunks(AT_ONCE) {
             let read = |&id| async move {
-                let (manifest, suspect) = (self.in_copy(id, MANIFEST), self.in_copy(id, SUSPECT));
+                let manifest = self.in_copy(id, MANIFEST);
+                let suspect = self.in_copy(id, SUSPECT);
                 let manifest = self.repository.read_outline(&manifest);
                 (id, join(manifest, self.repository.get(&suspect)).await)
             };

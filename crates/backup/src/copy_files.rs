@@ -30,12 +30,15 @@ impl Folder {
     /// The file of a copy with the highest number.
     async fn last_copy_file(&self, copy: u64) -> Result<Option<(FileName, Entry)>, Error> {
         if self.repository.is_directory() {
-            let (folder, after_digits) = (self.copy_path(copy), self.in_copy(copy, ":"));
+            let folder = self.copy_path(copy);
+            let after_digits = self.in_copy(copy, ":");
             let last = self.repository.list_back(&folder, &after_digits, 1).await?;
             return Ok(named(&folder, last).pop());
         }
         // A bucket can't list backwards. No file has the number `beyond`, or a higher one.
-        let (mut first, mut beyond, mut last) = (0, 10_u64.pow(14), None);
+        let mut first = 0;
+        let mut beyond = 10_u64.pow(14);
+        let mut last = None;
         while first < beyond {
             let middle = u64::midpoint(first, beyond).min(2 * first);
             let after = self.in_copy(copy, &format!("{middle:014}"));

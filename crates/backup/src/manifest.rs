@@ -98,7 +98,9 @@ impl Folder {
         let path = self.in_copy(copy, MANIFEST);
         check_count(&path, manifest.files.len() + manifest.changes.len())?;
         self.check_files_exist(copy, &manifest.files).await?;
-        let (writer, manifest, place) = (self.repository.clone(), manifest.clone(), path.clone());
+        let writer = self.repository.clone();
+        let manifest = manifest.clone();
+        let place = path.clone();
         let seal = move || {
             let file = writer.seal(&place, &manifest)?;
             large::check_readable(&writer, &place, &file)?;

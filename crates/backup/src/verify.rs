@@ -82,13 +82,17 @@ pub async fn verify(
     let copies = found.copies(folder).await?;
     let mut changes = folder.changes_from(0).await?;
     // The check ends with the file that is the last one now.
-    let (mut counted, mut count, mut last) = (changes.clone(), 0, None);
+    let mut counted = changes.clone();
+    let mut count = 0;
+    let mut last = None;
     while info.time.is_none()
         && let Some((name, _)) = counted.next().await?
     {
-        (count, last) = (count + 1, Some(name));
+        count += 1;
+        last = Some(name);
     }
-    (found.files, found.checked) = (count, 0);
+    found.files = count;
+    found.checked = 0;
     for (copy, _) in &copies.complete {
         // One list of names is in memory at a time.
         let manifest = match folder.unverified().manifest(*copy).await {
@@ -124,8 +128,10 @@ pub async fn verify(
     }
     let oldest = copies.complete.first().map(|(_, it)| it);
     let mut had = oldest.map(|it| it.start.clone()).unwrap_or_default();
-    let (mut follows_damage, mut resolved) = (false, None);
-    let (mut lineage, mut fork) = (Lineage::default(), None);
+    let mut follows_damage = false;
+    let mut resolved = None;
+    let mut lineage = Lineage::default();
+    let mut fork = None;
     while let Some((name, _)) = &changes.next().await?
         && Some(name) <= last.as_ref()
     {

@@ -76,7 +76,8 @@ pub(super) async fn outline(
     check_size(repository, path).await?;
     // A read does not tell a file's size, and a directory would list all files of the copy for it.
     let step = max_tail_bytes(repository);
-    let (mut at_least, mut at_most) = (repository.piece_bytes, MAX_BYTES);
+    let mut at_least = repository.piece_bytes;
+    let mut at_most = MAX_BYTES;
     while at_most - at_least > step {
         let middle = u64::midpoint(at_least, at_most);
         if is_longer(repository, path, middle).await? {
@@ -86,7 +87,8 @@ pub(super) async fn outline(
         }
     }
     // The list of change files is empty in a history, and short in most backups.
-    let (mut bytes, head_bytes) = (step, head.len() as u64);
+    let mut bytes = step;
+    let head_bytes = head.len() as u64;
     while bytes <= MAX_FILE_BYTES {
         let first = at_least.saturating_sub(bytes).max(head_bytes);
         let Some(end) = repository.get_range(path, first..at_most).await? else {
@@ -94,7 +96,8 @@ pub(super) async fn outline(
         };
         let rest = end.slice(bracket(&end).ok_or_else(|| malformed(path))?..);
         if rest.starts_with(BETWEEN) {
-            let (place, head) = (path.to_owned(), head.to_vec());
+            let place = path.to_owned();
+            let head = head.to_vec();
             let read = move || parse(&place, &[&head, &rest]);
             let outline = repository.compute(read).await??;
             repository.checking_key(path, outline.key)?;
