@@ -339,13 +339,19 @@ fn add_router(text: &mut Exposition, metrics: &router::Metrics) {
     add_scheduler(text, &metrics.scheduler);
     add_backups(text, &metrics.backups);
     add_backup_keys(text, &metrics.backup_encryption);
-    text.gauge(
-        "minidynamo_backups_locked",
-        "The cluster's backups and histories that this router can't restore, or only in part. They \
-         need a key that it lacks, or plain files that it does not accept.",
-        metrics.locked_backups,
-    );
+    add_locked_backups(text, metrics.locked_backups);
     add_triggers(text, &metrics.triggers);
+}
+
+fn add_locked_backups(text: &mut Exposition, count: Option<usize>) {
+    const NAME: &str = "minidynamo_backups_locked";
+    const HELP: &str = "The cluster's backups and histories that this router can't restore, or only in \
+        part. They need a key that it lacks, or plain files that it does not accept. Absent before the \
+        first count, while the count fails, and while ZooKeeper has no record of a backup key.";
+    text.declare(NAME, "gauge", HELP);
+    if let Some(count) = count {
+        text.add(NAME, "gauge", HELP, &[], count);
+    }
 }
 
 fn add_backup_keys(text: &mut Exposition, encryption: &router::BackupEncryption) {

@@ -5,7 +5,7 @@ pub(crate) mod triggers;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use coordination::records::{BackupsRecord, OversizedShard};
@@ -62,7 +62,8 @@ pub(crate) struct Reports {
     /// Why this router can't use the backup store.
     pub(crate) store_trouble: Mutex<Option<String>>,
     /// The cluster's backups and histories that need a file which is locked for this router.
-    pub(crate) locked_backups: AtomicUsize,
+    /// `None` while that is unknown.
+    pub(crate) locked_backups: Mutex<Option<usize>>,
     troubles: Mutex<BTreeMap<Key, (Instant, String)>>,
     pub(crate) splits: Mutex<Splits>,
     /// All triggers of the cluster, by their UUIDs.

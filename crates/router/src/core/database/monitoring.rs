@@ -1,7 +1,5 @@
 //! Counts responses, and collects the router's metrics from all its parts.
 
-use std::sync::atomic::Ordering;
-
 use api::Reason;
 use model::TableState;
 
@@ -49,7 +47,8 @@ pub struct Metrics {
     /// Whether backups are encrypted.
     pub backup_encryption: BackupEncryption,
     /// The cluster's backups and histories that need a file which is locked for this router.
-    pub locked_backups: usize,
+    /// `None` while that is unknown.
+    pub locked_backups: Option<usize>,
     /// The router is ready, and reaches a majority for at least half of the shards.
     pub is_serving: bool,
     /// Some routers have other access keys or policies than others.
@@ -93,6 +92,7 @@ impl Database {
             (splits.splitting, splits.oversized.len())
         };
         let keyring = self.options.access.keyring.as_ref();
+        let locked_backups = *self.admin.reports.locked_backups.lock();
         let is_ready = self.health.borrow().ready;
         Metrics {
             is_serving: is_ready && !self.is_cut_off(),
@@ -114,7 +114,7 @@ impl Database {
             unreachable_nodes: self.data_nodes.silent(snapshot.members.keys()),
             down_zookeeper_servers: self.zookeeper_troubles().count(),
             backup_encryption: encryption::describe(&self.admin),
-            locked_backups: self.admin.reports.locked_backups.load(Ordering::Relaxed),
+            locked_backups,
             has_backup_store_trouble: self.backup_store_trouble().is_some(),
         }
     }

@@ -1,10 +1,10 @@
 //! Counts this cluster's backups and histories that need a locked file, before a restore meets them.
 //!
 //! Each router counts for itself, because its keys and its `accept_plain_until` decide. It looks after
-//! each change of the keys. A cluster that has never had a key makes no request.
+//! each change of the keys. A cluster without a record of its keys makes no request. It has no count
+//! either, because ZooKeeper may have lost that record.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 
 use backup::{Encryption, Folder};
 use futures::future::try_join_all;
@@ -44,6 +44,7 @@ pub(crate) async fn run(admin: &BackupAdmin) {
     let mut census = Census::default();
     let mut notice = admin.reports.waits();
     let failure = admin.reports.on("The count of locked backups".to_owned());
+    let gauge = &admin.reports.locked_backups;
     let mut rereads_at = Instant::now();
     let mut pause = timing.check_every;
     loop {
@@ -54,6 +55,7 @@ pub(crate) async fn run(admin: &BackupAdmin) {
             () = sleep(pause) => {}
         }
         if admin.backup_key.record().is_none() || admin.backups.mark.path().is_none() {
+            *gauge.lock() = None;
             pause = timing.round_every;
             continue;
         }
@@ -68,9 +70,8 @@ pub(crate) async fn run(admin: &BackupAdmin) {
             Ok(locks) if locks.is_empty() => timing.collect_every,
             _ => timing.round_every,
         };
+        *gauge.lock() = found.as_ref().ok().map(Vec::len);
         if let Ok(locks) = found {
-            let gauge = &admin.reports.locked_backups;
-            gauge.store(locks.len(), Ordering::Relaxed);
             notice.set(described(&locks));
         }
     }
