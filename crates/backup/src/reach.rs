@@ -3,13 +3,14 @@
 //! The name of a change file shows its key. So a search lists the names after a copy, and reads only
 //! the headers near a locked one. A restore can *pass* that file if the next readable ones leave no
 //! gap: it had no changes, or another writer has stored them too. But it may be the first file of a
-//! [fork](crate::lineage), so the caller must say that it was passed.
+//! [fork](crate::lineage), so the caller must say that it was passed. It may also have the changes of
+//! a later file that is missing. So after it, the search reads the headers near each skipped number too.
 
 use std::collections::VecDeque;
 
 use model::Timestamp;
 
-use crate::{Error, FileName, Folder, Header, KeyId, Outline, Positions, Timeline};
+use crate::{Error, FileName, Folder, Header, KeyId, Manifest, Outline, Positions, Timeline};
 
 /// So many readable files are read before a locked one, and after it. Writers may overlap.
 const NEAR: usize = 16;
@@ -58,18 +59,35 @@ impl Folder {
         copy: &Outline,
         time: Timestamp,
     ) -> Result<Option<Error>, Error> {
-        let mut reach = Reach::default();
-        if self.encryption().generation.is_some() || !timeline.is_plain() {
-            reach = self.reach(copy, copy.first_change, Some(time)).await?;
-        }
-        if let Some(needed) = reach.blocked.filter(|_| !mutant!(LockedChangesUnchecked)) {
-            return Err(needed);
+        let mut passed = None;
+        let may_have_keys = self.encryption().generation.is_some() || !timeline.is_plain();
+        if may_have_keys && !mutant!(LockedChangesUnchecked) {
+            passed = self.check_changes(copy, time).await?;
         }
         let end = match self.end().await {
             Err(error) if !error.is_about_file() => return Err(error),
             end => end.err().filter(Error::is_locked),
         };
-        Ok(reach.passed.or(end).filter(|_| !mutant!(LockedEndUnsaid)))
+        Ok(passed.or(end).filter(|_| !mutant!(LockedEndUnsaid)))
+    }
+
+    /// The same for the change files alone.
+    pub(crate) async fn check_changes<L>(
+        &self,
+        copy: &Manifest<L>,
+        time: Timestamp,
+    ) -> Result<Option<Error>, Error> {
+        let mut search = Search::new(self, &copy.start, Some(time));
+        let mut needed = search.run(copy.first_change).await?;
+        if needed.is_none() && search.reach.passed.is_some() {
+            // If the readable files end too early, only a locked one can have the rest.
+            search.catch_up().await?;
+            needed.clone_from(&search.reach.passed);
+        }
+        match needed {
+            Some(needed) if search.goal_number.is_none() => Err(needed),
+            _ => Ok(search.reach.passed),
+        }
     }
 
     /// Fails if a backup on demand with this manifest needs a locked change file.
@@ -96,24 +114,7 @@ impl Folder {
             }
         }
         let first = low.saturating_sub(NEAR as u64).max(copy.first_change);
-        self.reach(copy, first, goal).await
-    }
-
-    /// Goes through the change files from the number `first` on.
-    async fn reach(
-        &self,
-        copy: &Outline,
-        first: u64,
-        goal: Option<Timestamp>,
-    ) -> Result<Reach, Error> {
-        let mut search = Search {
-            folder: self,
-            goal,
-            goal_number: None,
-            had: copy.start.clone(),
-            unread: VecDeque::new(),
-            reach: Reach::default(),
-        };
+        let mut search = Search::new(self, &copy.start, goal);
         let needed = search.run(first).await?;
         if search.goal_number.is_none() {
             search.reach.blocked = needed;
@@ -122,19 +123,36 @@ impl Folder {
     }
 }
 
-impl Search<'_> {
-    /// Returns the locked file after which it has found a gap, or no further file.
+impl<'a> Search<'a> {
+    fn new(folder: &'a Folder, start: &Positions, goal: Option<Timestamp>) -> Self {
+        Self {
+            folder,
+            goal,
+            goal_number: None,
+            had: start.clone(),
+            unread: VecDeque::new(),
+            reach: Reach::default(),
+        }
+    }
+
+    /// Goes through the change files from the number `first` on. Returns the locked file after which it
+    /// has found a gap, or no further file.
     async fn run(&mut self, first: u64) -> Result<Option<Error>, Error> {
         let mut names = self.folder.changes_from(first).await?;
         let mut pending: Option<Pending> = None;
         let mut last_cause = None;
         let mut headers_due = 0;
         let mut listed = 0;
+        let mut last_number = first;
         while let Some((name, _)) = names.next().await? {
             listed += 1;
             let lock = self.folder.check_key(&name).err();
-            if lock.is_some() {
+            let may_follow_gap =
+                last_cause.is_some() && name.number > last_number.saturating_add(1);
+            last_number = name.number;
+            if lock.is_some() || may_follow_gap {
                 self.catch_up().await?;
+                headers_due = NEAR;
             }
             // The first files of a fork have the same number.
             if self.goal_number.is_some_and(|it| it < name.number) {
@@ -153,7 +171,6 @@ impl Search<'_> {
                     break;
                 }
                 last_cause = Some(run.cause.clone());
-                headers_due = NEAR;
             } else if headers_due > 0 {
                 headers_due -= 1;
                 let Some(header) = self.header(&name).await? else {

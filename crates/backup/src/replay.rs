@@ -76,12 +76,13 @@ pub trait Target: Send + Sized {
 }
 
 /// Gives `target` the items that the archive's table had at `time`, beginning with this copy.
+/// Returns the first locked change file that it has passed, which may mark an earlier end of the history.
 pub async fn replay<T: Target>(
     folder: &Folder,
     copy: u64,
     time: Timestamp,
     target: &mut T,
-) -> Result<(), T::Error> {
+) -> Result<Option<Error>, T::Error> {
     let folder = &folder.for_restore(time.millis());
     let (info, manifest) = checked_choice::<Names>(folder, copy, time).await?;
     let files = copy::Files {
@@ -92,7 +93,8 @@ pub async fn replay<T: Target>(
     };
     files.load(target).await?;
     if info.time.is_some() {
-        undo(folder, &manifest, time, target).await
+        undo(folder, &manifest, time, target).await?;
+        Ok(None)
     } else {
         let wanted = Wanted {
             after: None,
@@ -119,7 +121,7 @@ pub async fn replay_period<T: Target>(
         time,
         entry,
     };
-    redo(folder, &manifest, wanted, target).await
+    redo(folder, &manifest, wanted, target).await.map(drop)
 }
 
 /// Which changes of a history are repeated, and how.
@@ -131,6 +133,17 @@ struct Wanted {
     time: Timestamp,
     /// What is written for a change with this timestamp and this new item.
     entry: fn(Timestamp, Option<Bytes>) -> Bytes,
+}
+
+/// What one pass through the change files has found.
+#[derive(Default)]
+struct Pass {
+    /// The missing file that keeps it from the wanted time.
+    lack: Option<Error>,
+    /// The last locked file that may have the changes of that one.
+    last_locked: Option<Error>,
+    /// The first locked file after the copy.
+    passed: Option<Error>,
 }
 
 /// Fails unless the copy serves the time. The caller may have chosen both from forged files.
@@ -186,36 +199,54 @@ async fn undo<T: Target>(
     Ok(())
 }
 
+/// Returns the first locked file that it has passed.
 async fn redo<T: Target, L>(
     folder: &Folder,
     manifest: &Manifest<L>,
     wanted: Wanted,
     target: &mut T,
-) -> Result<(), T::Error> {
+) -> Result<Option<Error>, T::Error> {
     let mut had = manifest.start.clone();
     let usual = manifest.first_change;
-    let mut lack = redo_from(folder, (usual, usual), wanted, &mut had, target).await?;
-    if lack.is_some() && usual > 0 {
+    let mut pass = redo_from(folder, (usual, usual), wanted, &mut had, target).await?;
+    if pass.lack.is_some() && usual > 0 {
         // Another writer may have put later changes under an earlier number.
         let first = usual.saturating_sub(MOST_LAG);
-        lack = redo_from(folder, (first, usual), wanted, &mut had, target).await?;
+        pass = redo_from(folder, (first, usual), wanted, &mut had, target).await?;
     }
-    lack.map_or(Ok(()), |lack| Err(lack.into()))
+    let Some(lack) = pass.lack else {
+        return Ok(pass.passed.filter(|_| !mutant!(LoaderPassesInSilence)));
+    };
+    let Some(locked) = pass.last_locked else {
+        return Err(lack.into());
+    };
+    if mutant!(RestoreAwaitsAnyKey) {
+        return Err(locked.into());
+    }
+    // A locked file makes a restore wait. So it counts only where the call would have refused.
+    Box::pin(folder.check_changes(manifest, wanted.time)).await?;
+    Err(with_locked(lack, &locked).into())
+}
+
+/// Adds to the error for a missing file that a locked one may make up for it.
+fn with_locked(mut lack: Error, locked: &Error) -> Error {
+    if let Error::Damaged { problem, .. } = &mut lack {
+        *problem = format!("{problem}. An earlier file may have the same changes, but {locked}");
+    }
+    lack
 }
 
 /// Repeats the changes in the files from the number `first` on. Those below `usual` may be garbage.
-/// Returns what is lacking to reach the wanted time.
 async fn redo_from<T: Target>(
     folder: &Folder,
     (first, usual): (u64, u64),
     wanted: Wanted,
     had: &mut Positions,
     target: &mut T,
-) -> Result<Option<Error>, T::Error> {
+) -> Result<Pass, T::Error> {
     let (mut names, mut files) = (folder.changes_from(first).await?, ReadAhead::new(folder));
     let (mut lineage, mut last) = (Lineage::default(), None);
-    // Another file may have the same changes. If not, this one explains what is lacking.
-    let mut locked = None;
+    let mut pass = Pass::default();
     while let Some((name, file)) = files.next_of(&mut names).await? {
         let name = &*last.insert(name);
         let (header, changes) = match file {
@@ -225,9 +256,12 @@ async fn redo_from<T: Target>(
                 continue;
             }
             Err(error) if error.is_locked() => {
+                if name.number >= usual {
+                    pass.passed.get_or_insert_with(|| error.clone());
+                }
                 // A copy follows each change of the key, and the plain files before it are no cause.
                 if name.number >= usual || name.key.is_some() {
-                    locked = Some(error);
+                    pass.last_locked = Some(error);
                 }
                 continue;
             }
@@ -235,7 +269,8 @@ async fn redo_from<T: Target>(
         };
         lineage.check(folder, name, &header)?;
         if header.leaves_gap(had) {
-            return Ok(Some(locked.unwrap_or_else(|| folder.gap_before(name))));
+            pass.lack = Some(folder.gap_before(name));
+            return Ok(pass);
         }
         let mut by_source: BTreeMap<u32, Vec<IndexWrite>> = BTreeMap::new();
         for ChangeLine {
@@ -278,15 +313,15 @@ async fn redo_from<T: Target>(
                 match file {
                     Ok((header, _)) => lineage.check(folder, &rival, &header)?,
                     Err(error) if !error.is_about_file() => return Err(error.into()),
+                    Err(error) if error.is_locked() => pass.passed = pass.passed.or(Some(error)),
                     Err(_) => {}
                 }
             }
-            return Ok(None);
+            return Ok(pass);
         }
     }
-    Ok(Some(
-        locked.unwrap_or_else(|| folder.ends_after(last.as_ref())),
-    ))
+    pass.lack = Some(folder.ends_after(last.as_ref()));
+    Ok(pass)
 }
 
 type ChangeFile = Result<(Header, Vec<ChangeLine>), Error>;

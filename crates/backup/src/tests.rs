@@ -165,16 +165,28 @@ impl Archive {
     }
 
     async fn restore(&self, millis: u64) -> Result<String, Error> {
+        let mut items = Items::default();
+        self.load(millis, &mut items).await?;
+        Ok(items.0.into_values().collect::<Vec<_>>().join(" "))
+    }
+
+    /// Returns the first locked file that it has passed.
+    async fn load(&self, millis: u64, items: &mut Items) -> Result<Option<Error>, Error> {
         let reader = self.folder.for_restore(millis);
         let time = Timestamp::end_of_millis(millis);
         let copies = reader.copies().await?;
         let (copy, _) = copies
             .serving(time)
             .ok_or_else(|| self.folder.lacks_copy(&copies))?;
-        let mut items = Items::default();
         let time = reader.info_for(*copy).await?.time.unwrap_or(time);
-        replay(&self.folder, *copy, time, &mut items).await?;
-        Ok(items.0.into_values().collect::<Vec<_>>().join(" "))
+        replay(&self.folder, *copy, time, items).await
+    }
+
+    /// Adds a copy to [`Self::counting`]. Returns the path of its file.
+    async fn second_copy(&self) -> String {
+        self.copy(41, (4, 3), "a=40", &[]).await;
+        let (mut files, _) = self.folder.first_copy_files(41).await.unwrap();
+        files.remove(0).1.path
     }
 
     async fn paths(&self) -> Vec<String> {
@@ -349,15 +361,8 @@ async fn any_file_that_is_cut_changed_or_missing_fails_the_restore_and_is_named(
 #[tokio::test]
 async fn a_restore_prefers_an_earlier_copy_to_one_that_has_failed() {
     let archive = Archive::counting().await;
-    archive.copy(41, (4, 3), "a=40", &[]).await;
-    let (_, file) = archive
-        .folder
-        .first_copy_files(41)
-        .await
-        .unwrap()
-        .0
-        .remove(0);
-    archive.store.delete(&[file.path]).await.unwrap();
+    let file = archive.second_copy().await;
+    archive.store.delete(&[file]).await.unwrap();
     let error = archive.restore(45).await.unwrap_err();
     archive.folder.suspect(41, &error).await.unwrap();
     assert_eq!(archive.restore(45).await.unwrap(), "a=40");
@@ -394,15 +399,8 @@ async fn garbage_collection_keeps_backups_on_demand_and_the_copies_before_a_dama
     assert_eq!(backup.restore(10).await.unwrap(), "a=1");
 
     let archive = Archive::counting().await;
-    archive.copy(41, (4, 3), "a=40", &[]).await;
-    let (_, file) = archive
-        .folder
-        .first_copy_files(41)
-        .await
-        .unwrap()
-        .0
-        .remove(0);
-    archive.store.put(&file.path, Bytes::new()).await.unwrap();
+    let file = archive.second_copy().await;
+    archive.store.put(&file, Bytes::new()).await.unwrap();
     let retention = Retention {
         now_millis: 100 * DAY,
         day_millis: DAY,

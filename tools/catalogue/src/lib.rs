@@ -2110,6 +2110,18 @@ catalogue! {
         needs: "a locked end, or a locked change file that leaves no gap",
         caught_by: Test("backup"),
     }
+    LoaderPassesInSilence "loader-passes-in-silence" {
+        mistake: "The router that loads a restore does not name a locked file that it has passed.",
+        violates: "a restore names each locked file that may mark an earlier end of its history",
+        needs: "a router with fewer keys than the one that took the call",
+        caught_by: Test("backup"),
+    }
+    RestoreAwaitsAnyKey "restore-awaits-any-key" {
+        mistake: "A restore that misses a change file waits for the key of any earlier locked one.",
+        violates: "a restore that the call accepts never gets stuck",
+        needs: "a missing change file, and a locked one before the copy",
+        caught_by: Test("backup"),
+    }
     OldStateTakenForLatest "old-state-taken-for-latest" {
         mistake: "The last readable time of a history counts as its latest state.",
         violates: "only an explicit time restores a history whose newest files are locked",
@@ -2144,6 +2156,18 @@ catalogue! {
         mistake: "A router continues and signs a plain catalogue that ZooKeeper does not know.",
         violates: "a recovery takes nothing forged",
         needs: "a forged plain catalogue",
+        caught_by: Test("router"),
+    }
+    ForgedStartRoundsTime "forged-start-rounds-time" {
+        mistake: "A restore rounds a whole second up to the start that plain files claim for its history.",
+        violates: "no plain file decides the time of a restore",
+        needs: "forged plain manifests, and a forged index that hides the signed one",
+        caught_by: Test("router"),
+    }
+    DamagedCatalogueReplaced "damaged-catalogue-replaced" {
+        mistake: "A router replaces a damaged catalogue although the store has tables that the cluster lacks.",
+        violates: "a lost table never counts as deleted",
+        needs: "a damaged catalogue, and a ZooKeeper that has lost a table",
         caught_by: Test("router"),
     }
     PartialKeyFilter "partial-key-filter" {

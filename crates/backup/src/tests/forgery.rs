@@ -124,8 +124,14 @@ async fn a_restore_after_encryption_began_returns_the_right_items_or_fails() {
                 if covered.contains(&millis) {
                     *outcomes.entry((keys, restored.is_ok())).or_default() += 1;
                 }
-                if let Ok(items) = restored {
-                    assert_eq!(items, format!("a={millis}"), "{case}");
+                match restored {
+                    Ok(items) => assert_eq!(items, format!("a={millis}"), "{case}"),
+                    // Damage ends a restore, but a locked file makes it wait.
+                    Err(error) if error.is_locked() => assert!(
+                        reader.check(millis).await.is_err(),
+                        "{case}: the call accepts a restore that gets stuck: {error}"
+                    ),
+                    Err(_) => {}
                 }
             }
         }

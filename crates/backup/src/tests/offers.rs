@@ -32,7 +32,7 @@ impl Archive {
     }
 
     /// What a router checks when it gets the call. Returns the copy, and a locked file on the way.
-    async fn check(&self, millis: u64) -> Result<(u64, Option<Error>), Error> {
+    pub(super) async fn check(&self, millis: u64) -> Result<(u64, Option<Error>), Error> {
         let (folder, time) = (
             self.folder.for_restore(millis),
             Timestamp::end_of_millis(millis),
@@ -207,6 +207,64 @@ async fn a_restore_names_a_locked_file_that_may_mark_an_earlier_end() {
 }
 
 #[tokio::test]
+async fn the_loader_names_a_locked_change_file_that_the_call_could_read() {
+    for (number, is_passed) in [(5, false), (6, true), (7, true), (8, false)] {
+        // The order of two files with one number depends on their checksums.
+        for resolved in 50..66 {
+            let archive = Archive::rotated().await;
+            archive
+                .writing(3, 3)
+                .changes(number, 7, &[], resolved)
+                .await;
+            let caller = archive.with_keys(ALL_KEYS, None);
+            assert_eq!(caller.check(80).await, Ok((70, None)));
+            let loader = archive.with_keys(&[1, 2], None);
+            let passed = loader.load(80, &mut Items::default()).await.unwrap();
+            let said = passed.map(|it| it.to_string()).unwrap_or_default();
+            let names_key = said.contains(&key(3).id().to_string());
+            assert_eq!(names_key, is_passed, "{number}: {said}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_file_that_is_missing_behind_a_locked_one_leaves_no_restore_waiting() {
+    // The copy needs the files from 10 on.
+    for (locked, missing, is_refused) in [
+        (10, 12, true),
+        (10, 50, true),
+        (10, 80, true),
+        (5, 50, false),
+    ] {
+        let archive = Archive::new(None).await;
+        let writer = archive.writing(1, 1);
+        writer.sign_info().await;
+        writer.copy(10, (10, 10), "a=1", &[]).await;
+        for number in (10..=80).filter(|it| *it != missing) {
+            writer
+                .changes(number, number, &[(number, "a=2")], number)
+                .await;
+        }
+        archive.writing(2, 2).changes(locked, 0, &[], 1).await;
+        let reader = archive.with_keys(&[1], None);
+        let case = format!("locked {locked}, missing {missing}");
+        assert!(reader.check(missing - 1).await.is_ok(), "{case}");
+        let checked = reader.check(80).await;
+        assert_eq!(
+            checked.is_err_and(|it| it.is_locked()),
+            is_refused,
+            "{case}"
+        );
+        let error = reader.restore(80).await.unwrap_err();
+        assert_eq!(error.is_locked(), is_refused, "{case}");
+        assert!(
+            error.to_string().contains(&key(2).id().to_string()),
+            "{error}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_backup_needs_the_keys_of_its_changes_too() {
     let archive = Archive::new(Some(10)).await;
     let name = archive.writing(1, 1).changes(1, 0, &[], 20).await;
@@ -226,6 +284,10 @@ fn a_careless_offer_is_noticed() {
     assert!(is_noticed(Mutant("LockedChangesUnchecked"), exact));
     let said = a_restore_names_a_locked_file_that_may_mark_an_earlier_end;
     assert!(is_noticed(Mutant("LockedEndUnsaid"), said));
+    let loaded = the_loader_names_a_locked_change_file_that_the_call_could_read;
+    assert!(is_noticed(Mutant("LoaderPassesInSilence"), loaded));
+    let ends = a_file_that_is_missing_behind_a_locked_one_leaves_no_restore_waiting;
+    assert!(is_noticed(Mutant("RestoreAwaitsAnyKey"), ends));
     let latest = an_offer_names_the_cure_and_says_whether_it_ends_with_the_latest_state;
     assert!(is_noticed(Mutant("OldStateTakenForLatest"), latest));
 }

@@ -50,7 +50,8 @@ impl Target for Router<'_> {
 
 impl Router<'_> {
     async fn restore(mut self, folder: &Folder) -> Result<(), Error> {
-        replay(folder, 1, Timestamp::from_millis(1), &mut self).await
+        replay(folder, 1, Timestamp::from_millis(1), &mut self).await?;
+        Ok(())
     }
 }
 

@@ -264,6 +264,11 @@ pub fn note_locks(settings: &mut TableSettings, warning: Option<&str>, is_later_
     }
 }
 
+/// Records in `RestoreSummary` that the router which loads the table has passed a locked file.
+pub fn note_warning(settings: &mut TableSettings, warning: &str) {
+    patch(settings, &json!({SUMMARY: {WARNING: warning}}));
+}
+
 fn patch(settings: &mut TableSettings, patch: &Value) {
     let mut described = stored(settings);
     merge(&mut described, patch);

@@ -1,6 +1,6 @@
 //! Restores a table that has the mark `loading`, and clears the mark.
 
-use ::dynamodb::table::inherit::{Omission, Pending};
+use ::dynamodb::table::inherit::{Omission, Pending, note_warning};
 use async_trait::async_trait;
 use backup::{Folder, Target};
 use futures::TryFutureExt as _;
@@ -47,7 +47,13 @@ pub(crate) async fn restore(
     time: Timestamp,
 ) {
     let reporter = admin.reports.on_backups(table, Topic::Load);
-    let waits = |error| format!("its restore waits: {error}");
+    let waits = |error| match error {
+        // The router that took the call may have other keys.
+        Error::Archive(lock) if lock.is_locked() => {
+            format!("its restore waits: for this router, {lock}")
+        }
+        error => format!("its restore waits: {error}"),
+    };
     reporter
         .retry(|| attempt(admin, table, archive, copy, time).map_err(waits))
         .await;
@@ -65,9 +71,13 @@ async fn attempt(
     let permit = admin.backups.loads.acquire().await;
     let mut loader = Loader::new(admin, table).await?;
     match backup::replay(&folder, copy, time, &mut loader).await {
-        Ok(()) => {
+        Ok(passed) => {
             info!(%table, %archive, "a restore has loaded all items");
             drop(permit);
+            if let Some(locked) = passed {
+                warn!(%table, %locked, "a restore has passed a locked file");
+                add_warning(admin, table, &may_have_ended(&locked)).await?;
+            }
             finish(admin, table).await
         }
         Err(Error::Archive(damage)) if damage.is_damage() => {
@@ -77,6 +87,25 @@ async fn attempt(
         }
         Err(error) => Err(error),
     }
+}
+
+/// The warning for a restore that does not read this file.
+pub(super) fn may_have_ended(locked: &backup::Error) -> String {
+    format!("the history may have ended before this time, and a locked file would say so: {locked}")
+}
+
+/// Records a warning, unless another router has finished the restore.
+async fn add_warning(admin: &BackupAdmin, table: TableId, warning: &str) -> Result<(), Error> {
+    while let Some(entry) = record::latest(admin, table).await?
+        && entry.value.features.backups.loading.is_some()
+    {
+        let mut next = entry.value.clone();
+        note_warning(&mut next.settings, warning);
+        if record::replace(admin, &entry, next, soon()).await? {
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// Makes later restores prefer other copies, unless the store is read-only or the archive is deleted.

@@ -208,7 +208,7 @@ impl Load<'_> {
         {
             load::suspect(&folder, self.copy, damage).await;
         }
-        replayed
+        replayed.map(drop)
     }
 
     /// Each attempt scans the whole table, because a key that the filter lacks would turn an update

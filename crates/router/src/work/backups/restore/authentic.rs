@@ -9,6 +9,7 @@ use tokio::time::{Instant, timeout};
 use tracing::warn;
 
 use super::Point;
+use crate::work::backups::load::may_have_ended;
 use crate::work::backups::{BackupAdmin, Error, repository, timeline};
 
 /// `at` is the time in the request. `listed` is the `archive.json` by which the archive was found.
@@ -78,9 +79,7 @@ async fn check_changes(
     // A slow store must not make a long history impossible to restore.
     let limit = deadline.saturating_duration_since(Instant::now()) / 2;
     let warning = match timeout(limit, admin.backups.call_lists.in_turn(check)).await {
-        Ok(passed) => passed?.map(|locked| {
-            format!("the history may have ended before this time, and a locked file would say so: {locked}")
-        }),
+        Ok(passed) => passed?.as_ref().map(may_have_ended),
         Err(_) => Some(
             "the backup store was too slow to list all files first: the restore waits if it needs a locked one, \
              and may pass one that marks the history's end"
@@ -105,7 +104,7 @@ async fn among_signed(
     // A whole second was rounded up if the history seemed to begin within it.
     let asked = at.map(Timestamp::end_of_millis);
     let time = asked
-        .filter(|it| timeline.copies.serving(*it).is_some())
+        .filter(|it| timeline.copies.serving(*it).is_some() && !mutant!(ForgedStartRoundsTime))
         .unwrap_or(point.time);
     let lacks_changes = info.time.is_none() && timeline.resolved() < Some(time);
     if let Some(error) = timeline.unreadable.take().filter(|_| lacks_changes) {

@@ -1,6 +1,6 @@
 //! A router signs nothing that a plain file claims. These tests run on one thread, for their mutants.
 
-use backup::Header;
+use backup::{Header, Names};
 use model::Timestamp;
 
 use super::*;
@@ -103,6 +103,42 @@ async fn a_plain_info_lends_its_name_to_no_encrypted_history() {
         .await;
 }
 
+/// Makes a history seem to begin at `millis`. Plain copies have that time and later ones, and a plain
+/// index puts the signed copy between them, where no reader looks first.
+async fn forge_start(store: &Refusing, folder: Folder, millis: u64) {
+    let (signed, _) = folder.copies().await.unwrap().complete.remove(0);
+    let path = format!("{}/copies/{signed:016x}/manifest.json", folder.id);
+    let original = store.get(&path, 0..u64::MAX).await.unwrap().unwrap();
+    let mut manifest = folder.manifest(signed).await.unwrap();
+    manifest.files = Names::default();
+    for (later, copy) in (0..).zip([1, 2, signed, 3, 4]) {
+        manifest.highest = Timestamp::from_millis(millis + later);
+        folder.write_manifest(copy, &manifest).await.unwrap();
+    }
+    // This writes the index.
+    folder.into_own().copies_for(Timestamp::ZERO).await.unwrap();
+    store.put(&path, original).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_forged_start_of_a_history_does_not_round_a_whole_second_up() {
+    let site = Site::start("a").await;
+    let second = site.begin_history().await.as_f64().unwrap() as u64 + 1;
+    eventually("the history has the whole second", async || {
+        site.things.latest().await.as_f64() > Some(second as f64 + 1.0)
+    })
+    .await;
+    let folder = site.only_archive().await;
+    let store = Arc::clone(&site.store);
+    let forge = async |_: &mut Options| forge_start(&store, folder, second * 1000 + 500).await;
+    let site = site.restart(forge).await;
+    let request = at(&second.into());
+    let begun = site.things.call("RestoreTableToPointInTime", request).await;
+    let time = &begun["TableDescription"]["RestoreSummary"]["RestoreDateTime"];
+    assert_eq!(time.as_f64(), Some(second as f64), "the time is rounded");
+    assert_eq!(site.items_of("again").await, [FIRST]);
+}
+
 #[tokio::test]
 async fn a_running_backup_does_not_follow_a_plain_info_without_its_time() {
     let site = Site::start("a").await;
@@ -142,4 +178,14 @@ fn a_signed_forgery_is_noticed() {
     assert_noticed(Mutant("RoundSignsClaims"), test, said);
     let test = a_forged_catalogue_is_reported_and_neither_used_nor_signed;
     assert_noticed(Mutant("ForgedCatalogueSigned"), test, said);
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn a_rounded_time_is_noticed() {
+    mutants::assert_noticed(
+        mutants::Mutant("ForgedStartRoundsTime"),
+        a_forged_start_of_a_history_does_not_round_a_whole_second_up,
+        "the time is rounded",
+    );
 }

@@ -24,7 +24,7 @@ impl Site {
 
     async fn until_locked(&self, count: usize) {
         eventually("the gauge has the count", async || {
-            self.things.router.router.metrics()().locked_backups == count
+            self.things.router.router.metrics()().locked_backups == Some(count)
         })
         .await;
     }
@@ -101,6 +101,7 @@ async fn a_plain_backup_is_locked_and_counted_until_it_is_accepted_or_deleted() 
     let site = Site::start("").await;
     let things = &site.things;
     let (first, second) = (site.back_up().await, site.back_up().await);
+    assert_eq!(things.router.router.metrics()().locked_backups, None);
     site.set_keys("a");
     site.until_locked(2).await;
     site.until_said("accept_plain_until").await;
@@ -178,4 +179,65 @@ async fn a_restore_of_an_older_backup_is_marked_if_only_the_newest_one_is_locked
     let described = things.call("DescribeTable", json!({})).await;
     let summary = &described["Table"]["RestoreSummary"];
     assert_eq!(summary["LaterStateLocked"], true, "{summary}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_count_that_fails_leaves_the_gauge_without_a_value() {
+    let site = Site::start("a").await;
+    site.back_up().await;
+    site.until_locked(0).await;
+    *site.store.unreadable.lock() = Some("archive.json".to_owned());
+    site.set_keys("ab");
+    eventually("the gauge has no value", async || {
+        site.things.router.router.metrics()()
+            .locked_backups
+            .is_none()
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_router_with_fewer_keys_than_that_of_the_call_warns_of_the_file_that_it_passes() {
+    let site = Site::start("ca").await;
+    site.begin_history().await;
+    site.things.put(SECOND).await;
+    site.things.next_moment().await;
+    let latest = site.end_history().await;
+    let folder = site.only_archive().await;
+    let first = folder.copies().await.unwrap().first_change();
+    let (name, _) = folder.change_files(first).await.unwrap().remove(0);
+    let (mut header, changes) = folder.read_changes(&name).await.unwrap();
+    header.origin = None;
+    let writer = site.repository().with_encryption(Encryption {
+        writing: backup::Writing::With(key('c')),
+        ..Encryption::default()
+    });
+    let rival = writer.folder(folder.id);
+    rival
+        .write_changes(name.number, header, changes)
+        .await
+        .unwrap();
+
+    // The first router can't load the copy.
+    let mut copied = site.paths_with("/copies/").await.into_iter();
+    *site.store.unreadable.lock() = copied.find(|it| !it.contains("manifest"));
+    let begun = site.things.call("RestoreTableFromBackup", latest).await;
+    let summary = &begun["TableDescription"]["RestoreSummary"];
+    assert!(summary["WarningMessage"].is_null(), "{summary}");
+    let store = Arc::clone(&site.store);
+    let lose_key = async |options: &mut Options| {
+        options.backup_keys.set(file("a"));
+        *store.unreadable.lock() = None;
+    };
+    let site = site.restart(lose_key).await;
+    assert_eq!(site.items_of("again").await, [SECOND]);
+    let described = site
+        .things
+        .call("DescribeTable", json!({"TableName": "again"}))
+        .await;
+    let warning = described["Table"]["RestoreSummary"]["WarningMessage"].to_string();
+    assert!(
+        warning.contains("may have ended") && warning.contains(&needs('c')),
+        "{warning}"
+    );
 }
