@@ -14,7 +14,11 @@ use std::sync::Arc;
 
 use model::{ClusterId, TableId, TableName};
 
+use crate::Error;
 use crate::catalogue::Catalogue;
+
+/// A message names so many tables or clusters.
+pub const MOST_NAMES: usize = 10;
 
 /// What the store has of each cluster.
 #[derive(Debug, Clone, Default)]
@@ -25,6 +29,8 @@ pub struct Holdings(pub BTreeMap<ClusterId, Holding>);
 pub struct Holding {
     /// `None` if there is none, or it can't be read.
     pub catalogue: Option<Arc<Catalogue>>,
+    /// Why it can't be read.
+    pub unreadable: Option<Error>,
     /// The tables with a folder.
     pub folders: BTreeSet<TableId>,
 }
@@ -119,6 +125,15 @@ impl Present {
     }
 }
 
+/// The first names of a list, and the number of the others.
+pub fn some_of(names: &[String]) -> String {
+    let (shown, others) = names.split_at(names.len().min(MOST_NAMES));
+    match others.len() {
+        0 => shown.join(", "),
+        more => format!("{} and {more} more", shown.join(", ")),
+    }
+}
+
 fn sorted(names: impl Iterator<Item = String>) -> Vec<String> {
     let mut names: Vec<_> = names.collect();
     names.sort_unstable();
@@ -163,6 +178,7 @@ mod tests {
         };
         Holding {
             catalogue: Some(Arc::new(catalogue)),
+            unreadable: None,
             folders: (1..=4).map(TableId).collect(),
         }
     }

@@ -64,6 +64,9 @@ pub struct Cluster {
     pub catalogue_millis: Option<u64>,
     /// Why its catalogue can't be read.
     pub damage: Option<String>,
+    /// That catalogue is locked, and may be sound.
+    #[serde(default)]
+    pub is_locked: bool,
     /// The ids under which it has older backups.
     pub former_ids: Vec<ClusterId>,
     /// The clusters that have had its id too, and have taken a new one.

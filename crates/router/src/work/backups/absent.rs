@@ -1,14 +1,16 @@
 //! Names the tables that [only the backup store has](backup::holdings), for `status` and for a
 //! [survey](super::survey).
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ::dynamodb::table::inherit::is_restored;
-use backup::holdings::{Elsewhere, Holding, Holdings, Present};
+use backup::catalogue::Catalogue;
+use backup::holdings::{Elsewhere, Holding, Holdings, MOST_NAMES, Present, some_of};
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
-use model::{ClusterId, CollectTree as _};
+use model::{ClusterId, CollectTree as _, TableId};
 use tokio::time::{Instant, timeout_at};
 use watchdog::tasks::spawn_owned;
 
@@ -18,8 +20,6 @@ use crate::core::background::share;
 
 /// `status` waits this long for a look into the store. A slow look goes on, and serves a later call.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(3);
-/// A notice names so many tables or clusters.
-const MOST_NAMES: usize = 10;
 
 /// A look into the store, which all calls of `status` share for some seconds.
 #[derive(Clone)]
@@ -32,6 +32,8 @@ struct Seen {
     holdings: Holdings,
     /// ZooKeeper does not know the cluster's catalogue.
     has_lost_data: bool,
+    /// The notice if that catalogue can't be read.
+    unknown: Option<String>,
 }
 
 /// Reads each cluster's catalogue, and lists its tables.
@@ -47,14 +49,48 @@ pub(super) async fn holding(admin: &BackupAdmin, cluster: ClusterId) -> Result<H
     let repository = repository(admin)?;
     // In this order, the catalogue knows nearly each folder.
     let folders = repository.tables_of(cluster).await?;
-    let catalogue = match cataloguer::unverified(admin, &repository, cluster).await {
-        Err(error) if error.is_about_file() => None,
-        found => found?,
-    };
-    Ok(Holding {
-        catalogue: catalogue.map(|it| it.content),
+    let mut holding = Holding {
         folders: folders.into_iter().collect_tree(),
-    })
+        ..Holding::default()
+    };
+    match cataloguer::unverified(admin, &repository, cluster).await {
+        Err(error) if error.is_about_file() => holding.unreadable = Some(error),
+        found => holding.catalogue = found?.map(|it| it.content),
+    }
+    Ok(holding)
+}
+
+/// Whether this is the cluster's own catalogue, and its ZooKeeper does not know it.
+pub(super) async fn has_lost_data(
+    admin: &BackupAdmin,
+    cluster: ClusterId,
+    catalogue: Option<&Catalogue>,
+) -> Result<bool, Error> {
+    match catalogue {
+        Some(it) if cluster == own_cluster(admin)? => Ok(!cataloguer::is_known(admin, it).await?),
+        _ => Ok(false),
+    }
+}
+
+/// The tables that have files under this id, and that the cluster lacks. Without a catalogue to
+/// continue, the cluster takes them all for deleted.
+pub(super) async fn lacking_tables(
+    admin: &BackupAdmin,
+    cluster: ClusterId,
+) -> Result<BTreeSet<TableId>, Error> {
+    let repository = repository(admin)?;
+    let present = present(admin).ids;
+    let archives = repository
+        .archives(|of, table| of == cluster && !present.contains(&table))
+        .await?;
+    let mut tables = BTreeSet::new();
+    for id in archives {
+        // A deleted backup may leave empty directories.
+        if !tables.contains(&id.table) && repository.folder(id).exists().await? {
+            tables.insert(id.table);
+        }
+    }
+    Ok(tables)
 }
 
 pub(super) fn present(admin: &Admin) -> Present {
@@ -92,7 +128,9 @@ pub(crate) async fn notices(admin: &BackupAdmin, deadline: Instant) -> Vec<Strin
     let ids = fork::ids(admin);
     let present = present(admin);
     let lost = seen.holdings.lost(&ids, &present, seen.has_lost_data);
-    describe(&lost, &seen.holdings.elsewhere(&ids, &present))
+    let mut notices = describe(&lost, &seen.holdings.elsewhere(&ids, &present));
+    notices.extend(seen.unknown.clone());
+    notices
 }
 
 fn recent_look(admin: &BackupAdmin) -> Look {
@@ -113,14 +151,45 @@ fn recent_look(admin: &BackupAdmin) -> Look {
 
 async fn look(admin: &BackupAdmin) -> Result<Arc<Seen>, Error> {
     let holdings = holdings(admin).await?;
-    let own = holdings.0.get(&own_cluster(admin)?);
-    let has_lost_data = match own.and_then(|it| it.catalogue.as_ref()) {
-        Some(catalogue) => !cataloguer::is_known(admin, catalogue).await?,
-        None => false,
+    let cluster = own_cluster(admin)?;
+    let own = holdings.0.get(&cluster);
+    let catalogue = own.and_then(|it| it.catalogue.as_deref());
+    let has_lost_data = has_lost_data(admin, cluster, catalogue).await?;
+    let unknown = match own.and_then(|it| it.unreadable.as_ref()) {
+        Some(cause) => without_catalogue(admin, cluster, cause).await?,
+        None => None,
     };
     Ok(Arc::new(Seen {
         holdings,
         has_lost_data,
+        unknown,
+    }))
+}
+
+/// Without its catalogue, each table that the cluster lacks may be lost. Their backups have the names.
+async fn without_catalogue(
+    admin: &BackupAdmin,
+    cluster: ClusterId,
+    cause: &backup::Error,
+) -> Result<Option<String>, Error> {
+    let repository = repository(admin)?;
+    let mut names = Vec::new();
+    for table in lacking_tables(admin, cluster).await? {
+        let mut info = None;
+        if names.len() < MOST_NAMES {
+            let archives = repository.archives_from((cluster, table), 0, usize::MAX);
+            if let Some(newest) = archives.await?.pop() {
+                info = repository.folder(newest).described().await?;
+            }
+        }
+        names.push(info.map_or(table.to_string(), |it| it.table.name.to_string()));
+    }
+    Ok((!names.is_empty()).then(|| {
+        format!(
+            "These tables are only in the backup store, and were either lost or deleted: {}. The \
+             catalogue would tell, but {cause}.",
+            some_of(&names)
+        )
     }))
 }
 
@@ -159,12 +228,4 @@ fn describe(lost: &[String], elsewhere: &[Elsewhere]) -> Vec<String> {
         )),
     }
     notices
-}
-
-pub(super) fn some_of(names: &[String]) -> String {
-    let (shown, others) = names.split_at(names.len().min(MOST_NAMES));
-    match others.len() {
-        0 => shown.join(", "),
-        more => format!("{} and {more} more", shown.join(", ")),
-    }
 }

@@ -211,8 +211,12 @@ impl Writer<'_> {
         admin.directory.await_census(soon()).await?;
         // The store is read first, so that ZooKeeper knows all that this cluster has put there.
         let repository = repository(admin)?;
+        let mut damage = None;
         let found = match unverified(admin, &repository, cluster).await {
-            Err(error) if error.is_damage() => None,
+            Err(error) if error.is_damage() => {
+                damage = Some(error);
+                None
+            }
             found => found?,
         };
         let folders = repository.tables_of(cluster).await?;
@@ -240,6 +244,10 @@ impl Writer<'_> {
                 }
             }
             base = Some(Arc::clone(stored));
+        }
+
+        if let Some(damage) = damage.filter(|_| base.is_none()) {
+            check_replaceable(admin, cluster, &damage).await?;
         }
 
         let nothing = Contents::default();
@@ -361,12 +369,31 @@ async fn former_tables(
 ) -> Result<BTreeMap<TableId, TableName>, Error> {
     let mut tables = BTreeMap::new();
     for former in fork::ids(admin).into_iter().filter(|it| *it != cluster) {
-        let Holding { catalogue, folders } = absent::holding(admin, former).await?;
+        let Holding {
+            catalogue, folders, ..
+        } = absent::holding(admin, former).await?;
         let listed = catalogue.iter().flat_map(|it| &it.contents.tables);
         let stored = listed.filter(|(id, _)| folders.contains(id));
         tables.extend(stored.map(|(id, it)| (*id, it.value.name.clone())));
     }
     Ok(tables)
+}
+
+/// Fails if a damaged catalogue may have listed a lost table. A new one would call that table deleted.
+async fn check_replaceable(
+    admin: &BackupAdmin,
+    cluster: ClusterId,
+    damage: &backup::Error,
+) -> Result<(), Error> {
+    if absent::lacking_tables(admin, cluster).await?.is_empty() || mutant!(DamagedCatalogueReplaced)
+    {
+        return Ok(());
+    }
+    Err(Error::Delayed(format!(
+        "{damage}. Restore those tables that are only in the backup store and that you need. Then run \
+         `minidynamo backup delete --path {}`",
+        catalogue::path(cluster)
+    )))
 }
 
 /// Fails unless the next catalogue may continue this one. It would sign a forger's triggers, so a

@@ -100,8 +100,7 @@ async fn of_catalogue(admin: &BackupAdmin, cluster: ClusterId) -> Result<Option<
         Err(error) => return Err(error.into()),
     }
     let key = needs.keys.first().copied();
-    let is_locked = needs.trouble.as_ref().is_some_and(backup::Error::is_locked);
-    needs.cure = removal::cure_of_catalogue(admin, cluster, key, is_locked)?;
+    needs.cure = removal::cure_of_catalogue(admin, cluster, key, needs.trouble.is_some())?;
     Ok(Some(needs))
 }
 

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use ::dynamodb::backup::key;
 use backup::catalogue::Catalogue;
+use backup::holdings::some_of;
 use backup::{Folder, Holder, KeyId};
 use model::{ArchiveId, ClusterId, Table, TableId};
 use tokio::time::Instant;
@@ -57,16 +58,17 @@ pub(super) fn cure_of_archive(
 }
 
 /// For a catalogue with this key. The cluster signs its own one again, unless it lacks the old key,
-/// or the file `is_locked` even for a reader that needs no key.
+/// or the file `is_unreadable` even for a reader that needs no key.
 pub(super) fn cure_of_catalogue(
     admin: &Admin,
     cluster: ClusterId,
     key: Option<KeyId>,
-    is_locked: bool,
+    is_unreadable: bool,
 ) -> Result<Cure, Error> {
     let active = admin.backup_key.record().and_then(|it| it.key);
     let keys = admin.options.backup_keys.get();
-    let is_stuck = is_locked || key.is_some_and(|it| Some(it) != active && keys.get(it).is_none());
+    let is_stuck =
+        is_unreadable || key.is_some_and(|it| Some(it) != active && keys.get(it).is_none());
     if cluster == own_cluster(admin)? && !is_stuck {
         return Ok(Cure::Wait);
     }
@@ -166,13 +168,13 @@ async fn refuse_if_in_use(admin: &BackupAdmin, folder: &Folder) -> Result<(), Er
 
 async fn examine_catalogue(admin: &BackupAdmin, cluster: ClusterId) -> Result<Found, Error> {
     let repository = repository(admin)?;
-    let (found, is_locked) = match cataloguer::unverified(admin, &repository, cluster).await {
+    let found = match cataloguer::unverified(admin, &repository, cluster).await {
         Ok(None) => return Ok(Found::default()),
-        Err(error) if error.is_about_file() => (None, error.is_locked()),
-        found => (found?, false),
+        Err(error) if error.is_about_file() => None,
+        found => found?,
     };
     let signed_with = found.as_ref().and_then(|it| it.key);
-    if cure_of_catalogue(admin, cluster, signed_with, is_locked)? != Cure::Delete {
+    if cure_of_catalogue(admin, cluster, signed_with, found.is_none())? != Cure::Delete {
         return Err(Error::BackupInUse(
             "this cluster needs its catalogue, and signs it with the active key by itself: `minidynamo status` says if that fails"
                 .to_owned(),
@@ -190,7 +192,7 @@ async fn examine_catalogue(admin: &BackupAdmin, cluster: ClusterId) -> Result<Fo
     let catalogue = found.as_ref().map(|it| &*it.content);
     let mut warnings = vec![listed(catalogue)];
     if cluster == own_cluster(admin)? {
-        let lacking = lacking_tables(admin, cluster).await?;
+        let lacking = absent::lacking_tables(admin, cluster).await?;
         if let Some(catalogue) = catalogue {
             refuse_if_lost(admin, catalogue, &lacking)?;
         }
@@ -209,27 +211,6 @@ async fn examine_catalogue(admin: &BackupAdmin, cluster: ClusterId) -> Result<Fo
     }
     let what = format!("the catalogue of cluster {cluster}");
     Ok(Found { what, warnings })
-}
-
-/// The tables that have files under this id, and that the cluster lacks. Without a catalogue to
-/// continue, the cluster takes them all for deleted.
-async fn lacking_tables(
-    admin: &BackupAdmin,
-    cluster: ClusterId,
-) -> Result<BTreeSet<TableId>, Error> {
-    let repository = repository(admin)?;
-    let present = absent::present(admin).ids;
-    let archives = repository
-        .archives(|of, table| of == cluster && !present.contains(&table))
-        .await?;
-    let mut tables = BTreeSet::new();
-    for id in archives {
-        // A deleted backup may leave empty directories.
-        if !tables.contains(&id.table) && repository.folder(id).exists().await? {
-            tables.insert(id.table);
-        }
-    }
-    Ok(tables)
 }
 
 /// Fails if only this catalogue shows that one of the `lacking` tables was not deleted.
@@ -252,7 +233,7 @@ fn refuse_if_lost(
         "it lists tables that only the backup store has, and that would then count as deleted: {}. \
          Find its key, add that to the file of keys, and run `minidynamo restore --everything`. If the \
          key is gone for good, first restore these tables under their names, or delete their backups",
-        absent::some_of(&lost)
+        some_of(&lost)
     )))
 }
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use ::dynamodb::Region;
 use ::dynamodb::backup::survey::{Cluster, Elsewhere, Page, Request, Standing, Table};
 use backup::catalogue::{Author, Catalogue};
+use backup::holdings::Holdings;
 use backup::{Info, Keyed, Repository};
 use futures::future::try_join_all;
 use model::{ArchiveId, ClusterId, CollectTree as _, TableId, TableState};
@@ -52,16 +53,12 @@ pub(crate) async fn page(
     let (catalogue, damage) = match catalogue(admin, &repository, request.cluster).await {
         // A caller that takes deleted tables too can do without a locked one.
         Err(error) if error.is_damage() || (error.is_locked() && request.with_deleted) => {
-            (None, Some(error.to_string()))
+            (None, Some(error))
         }
         found => (found?, None),
     };
-    let has_lost_data = match &catalogue {
-        Some(it) if request.cluster == own_cluster(admin)? => {
-            !cataloguer::is_known(admin, &it.content).await?
-        }
-        _ => false,
-    };
+    let content = catalogue.as_ref().map(|it| &*it.content);
+    let has_lost_data = absent::has_lost_data(admin, request.cluster, content).await?;
     let survey = Survey {
         has_lost_data,
         admin,
@@ -132,9 +129,10 @@ impl Survey<'_> {
             .admit_catalogue(cluster, None)
     }
 
-    async fn cluster(&self, damage: Option<String>) -> Result<Cluster, Error> {
+    async fn cluster(&self, damage: Option<backup::Error>) -> Result<Cluster, Error> {
         let mut cluster = Cluster {
-            damage,
+            is_locked: damage.as_ref().is_some_and(backup::Error::is_locked),
+            damage: damage.map(|it| it.to_string()),
             ..Cluster::default()
         };
         if let Some(catalogue) = &self.catalogue {
@@ -146,27 +144,23 @@ impl Survey<'_> {
                 .filter(|it| !contents.is_connected(&it.value))
                 .count();
         }
-        for id in self.repository.clusters().await? {
-            match cataloguer::unverified(self.admin, &self.repository, id).await {
-                Ok(Some(other)) if other.content.former_ids.contains(&self.request.cluster) => {
-                    cluster.forks.push(id);
-                }
-                Ok(_) => {}
-                Err(error) if error.is_about_file() => {
-                    cluster
-                        .unreadable
-                        .extend((id != self.request.cluster).then_some(id));
-                }
-                Err(error) => return Err(error.into()),
+        let holdings = absent::holdings(self.admin).await?;
+        for (&id, holding) in &holdings.0 {
+            let mut former_ids = holding.catalogue.iter().flat_map(|it| &it.former_ids);
+            if former_ids.any(|it| *it == self.request.cluster) {
+                cluster.forks.push(id);
+            }
+            if holding.unreadable.is_some() && id != self.request.cluster {
+                cluster.unreadable.push(id);
             }
         }
         if !self.request.with_deleted {
-            cluster.elsewhere = self.elsewhere().await?;
+            cluster.elsewhere = self.elsewhere(&holdings)?;
         }
         Ok(cluster)
     }
 
-    async fn elsewhere(&self) -> Result<Vec<Elsewhere>, Error> {
+    fn elsewhere(&self, holdings: &Holdings) -> Result<Vec<Elsewhere>, Error> {
         let own = own_cluster(self.admin)?;
         let ids = if self.request.cluster == own {
             fork::ids(self.admin)
@@ -174,7 +168,6 @@ impl Survey<'_> {
             let former = self.catalogue.iter().flat_map(|it| &it.former_ids);
             former.copied().chain([self.request.cluster]).collect()
         };
-        let holdings = absent::holdings(self.admin).await?;
         let found = holdings.elsewhere(&ids, &absent::present(self.admin));
         let others = found.into_iter().filter(|it| it.cluster != own);
         let described = others.map(|it| Elsewhere {

@@ -106,6 +106,9 @@ async fn a_running_restore_waits_for_a_missing_key_and_marks_nothing() {
     things.call("RestoreTableFromBackup", restore).await;
     site.set_keys("b");
     site.until_said(&needs('a')).await;
+    let router = address(&things.router);
+    site.until_said(&format!("its restore waits: for router {router}, the file"))
+        .await;
 
     *site.store.unreadable.lock() = None;
     site.set_keys("ab");
@@ -161,6 +164,7 @@ async fn a_locked_catalogue_stays_and_is_reported_while_backups_go_on() {
         .await;
     survey["Survey"]["WithDeleted"] = true.into();
     let page = site.things.call("ListBackups", survey).await;
+    assert_eq!(page["Survey"]["Cluster"]["IsLocked"], true);
     assert_eq!(page["Survey"]["Tables"].as_array().unwrap().len(), 1);
 }
 
@@ -206,4 +210,50 @@ async fn a_locked_file_from_before_the_newest_copy_hides_no_loss_after_it() {
         folder.end().await.unwrap().is_some()
     })
     .await;
+}
+
+/// It runs on one thread, for its mutant.
+#[tokio::test]
+async fn a_damaged_catalogue_stays_and_the_status_names_the_tables_that_may_be_lost() {
+    let site = Site::start("a").await;
+    site.back_up().await;
+    site.until_catalogue_has('a').await;
+    let path = backup::catalogue::path(site.only_archive().await.id.cluster);
+    // Without a catalogue, a deleted table looks like a lost one.
+    site.things.call("DeleteTable", json!({})).await;
+    eventually("the table is gone", async || {
+        site.things
+            .attempt("DescribeTable", json!({}))
+            .await
+            .is_err()
+    })
+    .await;
+    let store = Arc::clone(&site.store);
+    let site = site.restart(async |_| store.write(&path, "{").await).await;
+    eventually("the status names the cure", async || {
+        assert_eq!(site.content(&path).await, "{", "the catalogue is replaced");
+        site.says(&format!("backup delete --path {path}")).await
+    })
+    .await;
+    let named = format!("either lost or deleted: {TABLE}.");
+    site.until_said(&named).await;
+
+    let request = v1::DeleteBackupFilesRequest {
+        path,
+        ..v1::DeleteBackupFilesRequest::default()
+    };
+    let mut operator = site.things.router.operator();
+    operator.delete_backup_files(request).await.unwrap();
+    site.until_catalogue_has('a').await;
+    eventually("the notice ends", async || !site.says(&named).await).await;
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn a_replaced_catalogue_is_noticed() {
+    mutants::assert_noticed(
+        mutants::Mutant("DamagedCatalogueReplaced"),
+        a_damaged_catalogue_stays_and_the_status_names_the_tables_that_may_be_lost,
+        "the catalogue is replaced",
+    );
 }
