@@ -8,6 +8,7 @@ mod preview;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::v1::StatusResponse;
 use client::Reason;
 use dynamodb::backup::survey::Request;
 use dynamodb::table::inherit::{self, Extent};
@@ -34,35 +35,36 @@ pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
             "--everything takes --suffix only with another cluster in --from-cluster",
         ));
     }
-    let suffix = args.suffix.as_deref().unwrap_or_default();
+    let mut run = Run {
+        context,
+        suffix: args.suffix.as_deref().unwrap_or_default(),
+        is_own,
+        remarks: Vec::new(),
+        missing: Vec::new(),
+        triggers: Vec::new(),
+    };
     let survey = match survey(cluster, &own, context).await {
         Ok(survey) => survey,
-        Err(failure) => return Err(locked::explain(failure, cluster, suffix, context).await),
+        Err(failure) => return Err(locked::explain(failure, cluster, &mut run).await),
     };
     if !is_own && !args.ignore_copies {
         preview::refuse_shared_id(&survey.cluster, cluster)?;
     }
     let mut plan = Plan::of(&survey);
-    locked::advise(&mut plan, &survey, suffix, context).await?;
+    locked::advise(&mut plan, &survey, &run).await?;
     for line in preview::lines(&survey, &plan) {
         output::remark(&line);
     }
     if !args.yes && !confirm("Start the restore?")? {
         return Err(Failure::new("not confirmed: nothing was restored"));
     }
-    let mut run = Run {
-        context,
-        suffix,
-        remarks: Vec::new(),
-        missing: preview::unknowns(&survey, &plan, cluster, is_own),
-        triggers: Vec::new(),
-    };
+    run.missing = preview::unknowns(&survey, &plan, cluster, is_own);
     let advice = "the restores that have begun go on, and the same command continues";
     let ended = wait::interruptible(run.restore(&plan)).await;
     if ended.is_ok() {
         run.check_kept(&plan).await;
     }
-    run.report(is_own)?;
+    run.report()?;
     let notes = preview::other_clusters(&survey.cluster);
     for note in &notes {
         output::remark(note);
@@ -118,6 +120,8 @@ async fn survey(cluster: &str, own: &str, context: &Context) -> Result<Survey, F
 struct Run<'a> {
     context: &'a Context,
     suffix: &'a str,
+    /// It restores the tables of the cluster that it asks.
+    is_own: bool,
     remarks: Vec<String>,
     missing: Vec<Missing>,
     triggers: Vec<triggers::Restored>,
@@ -175,26 +179,8 @@ impl Run<'_> {
         if kept.is_empty() {
             return;
         }
-        let problems = match self.context.client.status().await.map_err(Failure::from) {
-            Ok(status) => status.problems,
-            Err(failure) => {
-                self.remarks.push(format!(
-                    "warning: the existing tables may have lost shards: {}",
-                    failure.message
-                ));
-                return;
-            }
-        };
-        let lost = problems
-            .iter()
-            .filter(|it| it.reason == Reason::NoQuorum.as_str());
-        let lost: BTreeSet<_> = lost.map(|it| it.table.as_str()).collect();
-        for name in kept.into_iter().filter(|it| lost.contains(it)) {
-            self.missing.push(Missing {
-                what: format!("shards of table {name}"),
-                why: "they have no majority: start their nodes, or see `minidynamo recover-shard --check`".to_owned(),
-            });
-        }
+        let status = self.context.client.status().await.map_err(Failure::from);
+        self.missing.extend(lost_shards(&kept, status));
     }
 
     async fn begin<'b>(
@@ -264,7 +250,7 @@ impl Run<'_> {
         });
     }
 
-    fn report(&self, is_own: bool) -> Result<(), Failure> {
+    fn report(&self) -> Result<(), Failure> {
         let json = self.context.json();
         for trigger in &self.triggers {
             output::print(&trigger.line(json))?;
@@ -280,7 +266,7 @@ impl Run<'_> {
                     "warning: one of the triggers drops records that are older than {age} s"
                 ));
             }
-            if is_own {
+            if self.is_own {
                 output::remark(
                     "note: the triggers begin at their streams' oldest records, so functions get some records again",
                 );
@@ -298,5 +284,52 @@ impl Run<'_> {
             }
         }
         Ok(())
+    }
+}
+
+/// What the status shows to be missing of the existing tables, or leaves unknown.
+fn lost_shards(tables: &[&str], status: Result<StatusResponse, Failure>) -> Vec<Missing> {
+    let unknown = |why: &str| {
+        vec![Missing {
+            what: "the check of the existing tables".to_owned(),
+            why: format!("they may have lost shards, and `minidynamo status` can't tell: {why}"),
+        }]
+    };
+    let problems = match status {
+        Ok(status) if status.outdated.is_empty() => status.problems,
+        Ok(status) => return unknown(&status.outdated),
+        Err(failure) => return unknown(&failure.message),
+    };
+    let lost = problems
+        .iter()
+        .filter(|it| it.reason == Reason::NoQuorum.as_str());
+    let lost: BTreeSet<_> = lost.map(|it| it.table.as_str()).collect();
+    let missing = |name| Missing {
+        what: format!("shards of table {name}"),
+        why: "they have no majority: start their nodes, or see `minidynamo recover-shard --check`"
+            .to_owned(),
+    };
+    let affected = tables.iter().filter(|it| lost.contains(*it));
+    affected.map(missing).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn existing_tables_count_as_whole_only_with_a_current_status() {
+        let outdated = StatusResponse {
+            outdated: "no ZooKeeper".to_owned(),
+            ..StatusResponse::default()
+        };
+        for (status, cause) in [
+            (Ok(outdated), "no ZooKeeper"),
+            (Err(Failure::new("no answer")), "no answer"),
+        ] {
+            let missing = lost_shards(&["people"], status);
+            assert!(missing.iter().any(|it| it.why.ends_with(cause)), "{cause}");
+        }
+        assert!(lost_shards(&["people"], Ok(StatusResponse::default())).is_empty());
     }
 }

@@ -3,9 +3,10 @@
 //! It restores none of them, because the old state would take the table's name. It prints the command
 //! for each, and calls a table incomplete once that command has run.
 
+use client::Reason;
 use dynamodb::backup::survey::{Request, Standing, Table};
-use serde_json::json;
 
+use super::Run;
 use crate::commands::Context;
 use crate::commands::backup::catalog::{Backup, Status};
 use crate::commands::restore::choice::older_state;
@@ -13,14 +14,12 @@ use crate::commands::restore::load::{existing_summary, incomplete};
 use crate::commands::restore::plan::{Action, Plan};
 use crate::commands::restore::survey::Survey;
 use crate::failure::Failure;
-use crate::output;
 
 /// Adds to each table whose newest state is locked what the operator can do instead.
 pub(super) async fn advise(
     plan: &mut Plan<'_>,
     survey: &Survey,
-    suffix: &str,
-    context: &Context,
+    run: &Run<'_>,
 ) -> Result<(), Failure> {
     let readable = readable_part(survey);
     let older = Plan::of(&readable);
@@ -35,26 +34,22 @@ pub(super) async fn advise(
         let Some(Action::Restore { source, millis }) = same.map(|it| &it.action) else {
             continue;
         };
-        *why = match restored_already(step.name, source, suffix, context).await? {
-            Some(restored) => format!("{restored}, and {why}"),
-            None => format!("{why}. {}", older_state(source, *millis, suffix)),
-        };
+        *why = with_advice(why, step.name, source, *millis, run).await?;
     }
     Ok(())
 }
 
 /// If the survey has failed because the catalogue is locked, prints what each table still offers.
 /// Returns the command's error.
-pub(super) async fn explain(
-    failure: Failure,
-    cluster: &str,
-    suffix: &str,
-    context: &Context,
-) -> Failure {
-    let Some(survey) = without_catalogue(&failure, cluster, context).await else {
+pub(super) async fn explain(failure: Failure, cluster: &str, run: &mut Run<'_>) -> Failure {
+    // The router refuses the survey then. Any other failure would only be repeated.
+    if failure.reason != Reason::InvalidRequest.as_str() {
+        return failure;
+    }
+    let Some(survey) = without_catalogue(cluster, run.context).await else {
         return failure;
     };
-    match print_tables(&survey, suffix, context).await {
+    match report_tables(&survey, run).await {
         Ok(()) => failure.with_advice(
             "nothing was restored. Without the catalogue, some of the tables above may have been deleted, and the triggers are unknown",
         ),
@@ -62,55 +57,47 @@ pub(super) async fn explain(
     }
 }
 
-/// `None` unless the catalogue is the cause of the failure.
-async fn without_catalogue(failure: &Failure, cluster: &str, context: &Context) -> Option<Survey> {
-    let cluster = cluster.parse().ok()?;
-    if !failure
-        .message
-        .contains(&::backup::catalogue::path(cluster))
-    {
-        return None;
-    }
+/// `None` unless the catalogue is locked.
+async fn without_catalogue(cluster: &str, context: &Context) -> Option<Survey> {
     let request = Request {
-        cluster,
+        cluster: cluster.parse().ok()?,
         after: None,
         with_deleted: true,
     };
-    Survey::read(context, request, None).await.ok()?
+    let survey = Survey::read(context, request, None).await.ok()?;
+    survey.filter(|it| it.cluster.is_locked)
 }
 
-async fn print_tables(survey: &Survey, suffix: &str, context: &Context) -> Result<(), Failure> {
-    for step in Plan::of(&readable_part(survey)).steps {
-        let why = match step.action {
+async fn report_tables(survey: &Survey, run: &mut Run<'_>) -> Result<(), Failure> {
+    for step in &Plan::of(&readable_part(survey)).steps {
+        let why = match &step.action {
             Action::Keep => continue,
-            Action::Missing(why) => why,
+            Action::Missing(why) => why.clone(),
             Action::Restore { source, millis } => {
                 let why = "its newest state may be locked";
-                match restored_already(step.name, source, suffix, context).await? {
-                    Some(restored) => format!("{restored}, and {why}"),
-                    None => format!("{why}. {}", older_state(source, millis, suffix)),
-                }
+                with_advice(why, step.name, source, *millis, run).await?
             }
         };
-        let what = format!("table {}", step.name);
-        if context.json() {
-            output::print(&json!({ "missing": what, "reason": why }).to_string())?;
-        } else {
-            output::remark(&format!("missing: {what}: {why}"));
-        }
+        run.lose(step, why);
     }
-    Ok(())
+    run.report()
 }
 
-/// Says so if the table exists, with any state from the folder of `source`.
-async fn restored_already(
+/// Adds the command for the older state at `millis` to the reason why a table is missing. If the table
+/// exists, with any state from the folder of `source`, it says that instead.
+async fn with_advice(
+    why: &str,
     name: &str,
     source: &Backup,
-    suffix: &str,
-    context: &Context,
-) -> Result<Option<String>, Failure> {
-    let summary = existing_summary(context, &format!("{name}{suffix}")).await?;
-    Ok(summary.and_then(|it| incomplete(&it, source, Some(u64::MAX))))
+    millis: u64,
+    run: &Run<'_>,
+) -> Result<String, Failure> {
+    let summary = existing_summary(run.context, &format!("{name}{}", run.suffix)).await?;
+    let restored = summary.and_then(|it| incomplete(&it, source, Some(u64::MAX)));
+    Ok(match restored {
+        Some(restored) => format!("{restored}, and {why}"),
+        None => format!("{why}. {}", older_state(source, millis, run.suffix)),
+    })
 }
 
 /// The survey as if each history had ended with its last readable time, and no table was deleted.

@@ -1,5 +1,6 @@
 //! What `--everything` says before it starts.
 
+use ::backup::holdings::some_of;
 use dynamodb::backup::survey::{Cluster, Elsewhere, Standing};
 
 use super::Missing;
@@ -10,9 +11,6 @@ use crate::commands::restore::survey::Survey;
 use crate::failure::Failure;
 use crate::moment;
 use crate::output::units::count;
-
-/// A note names the tables of another cluster if they are at most so many.
-const MOST_NAMES: usize = 10;
 
 /// If a cluster and its clone share a store, either may keep the id. Only the operator knows which
 /// one was the original.
@@ -117,23 +115,18 @@ fn of_step(
 pub(super) fn other_clusters(cluster: &Cluster) -> Vec<String> {
     let note = |other: &Elsewhere| {
         let id = other.cluster;
+        // The access key may see none of the names.
+        let names = match &other.tables[..] {
+            [] => String::new(),
+            names => format!(" ({})", some_of(names)),
+        };
         format!(
-            "note: the backup store also has {} of cluster {id}. If that cluster is lost, run \
-             `minidynamo restore --everything --from-cluster {id}`",
-            some_tables(&other.tables)
+            "note: the backup store also has tables of cluster {id}{names}. If that cluster is lost, \
+             run `minidynamo restore --everything --from-cluster {id}`"
         )
     };
     let others = cluster.elsewhere.iter().filter(|it| !it.is_own);
     others.map(note).collect()
-}
-
-fn some_tables(names: &[String]) -> String {
-    match names {
-        [] => "tables".to_owned(),
-        [one] => format!("the table {one}"),
-        _ if names.len() <= MOST_NAMES => format!("the tables {}", names.join(", ")),
-        _ => format!("{} tables", names.len()),
-    }
 }
 
 /// What keeps the command from knowing that nothing is missing.
