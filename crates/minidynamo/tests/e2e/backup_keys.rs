@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use chrono::DateTime;
 use flate2::Compression;
 use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
@@ -285,6 +286,54 @@ async fn an_old_file_of_keys_restores_an_older_state_only_on_request_and_that_st
     ok(&cli, "delete-table people --yes").await;
     cli.ok(&everything).await;
     assert_eq!(ok(&cli, "get people ada --consistent").await, "new");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_warns_that_a_history_may_have_ended_while_its_end_is_locked() {
+    let directory = Directory::of_this_test();
+    let path = |name: &str| directory.path().join(name).display().to_string();
+    let keys = path("backup.keys");
+    let old_key = create_key(&keys).await;
+    fs::copy(&keys, path("old.keys")).unwrap();
+    let mut dev = dev(&directory).with_variable("MINIDYNAMO_BACKUP_KEYS", &keys);
+    dev.start().await;
+    let cli = Cli::new(dev.address());
+    until_active(&cli, &old_key).await;
+    ok(&cli, "create-table people 1").await;
+    ok(&cli, "put people ada old").await;
+    ok(&cli, "backup enable people").await;
+    let restored = ok(&cli, "--output json restore people --to sound").await;
+    let restored: Value = restored.parse().unwrap();
+    assert_eq!(restored.get("warning"), None);
+    let time = DateTime::from_timestamp_millis(restored["time_millis"].as_i64().unwrap());
+    let time = time.unwrap().format("%FT%T%.3fZ").to_string();
+
+    let new_key = create_key(&keys).await;
+    until_active(&cli, &new_key).await;
+    ok(&cli, "delete-table people --yes").await;
+    eventually("the history has ended", WITHIN, || async {
+        let listed = ok(&cli, "backup list").await;
+        listed.contains("table-deleted").then_some(()).ok_or(listed)
+    })
+    .await;
+    dev.terminate().await;
+    fs::rename(path("old.keys"), &keys).unwrap();
+    dev.start().await;
+
+    let cli = Cli::new(dev.address());
+    let words = ["restore", "people", "--at", &time, "--output", "json"];
+    let output = cli.run(&words).await;
+    let said = "warning: table people: the history may have ended before this time";
+    assert!(
+        output.code == 0 && output.stderr.contains(said),
+        "{output:?}"
+    );
+    let warning = output.stdout.parse::<Value>().unwrap()["warning"].to_string();
+    assert!(
+        warning.contains("end.json") && warning.contains(&new_key),
+        "{warning}"
+    );
+    assert_eq!(ok(&cli, "get people ada --consistent").await, "old");
 }
 
 #[tokio::test]

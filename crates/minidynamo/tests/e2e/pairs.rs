@@ -16,6 +16,7 @@
 //!
 //! The loss of all machines has no survivor, so a machine that was believed lost returns instead.
 //! Only the collection uses the folder `certs`, so plain processes would not notice its loss.
+//! In `two_machines_no_store`, the backup store can't be read during the recovery.
 
 mod items;
 mod script;
@@ -41,6 +42,11 @@ async fn a_recovery_from_an_old_survivor_stops_and_the_store_keeps_the_rest() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recovery_with_old_keys_warns_and_the_store_keeps_the_rest() {
     play("two_machines_old_keys").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recovery_without_the_store_warns_and_the_store_keeps_the_rest() {
+    play("two_machines_no_store").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

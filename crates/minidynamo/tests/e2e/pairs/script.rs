@@ -9,6 +9,7 @@
 //! | `lose 1` | puts an empty machine with a new address in its place. Only its member keeps the address |
 //! | `return 1`, `retire 1` | starts the server of the machine that was lost there, and kills it again |
 //! | `keys first,second 1 3` | gives these machines a file with these backup keys |
+//! | `unmount`, `mount` | puts an empty directory in the place of the backup store, and the store back |
 //! | `ask 3` | sends the next commands to this machine |
 //! | `note NAME time`, `note NAME cluster` | remembers the time, or the cluster's id |
 //! | `write TABLE BATCH` | writes a batch of items |
@@ -206,6 +207,8 @@ impl Day {
             }
             ["return", number] => self.lost_server(number).start().await,
             ["retire", number] => self.lost_server(number).kill(),
+            ["unmount"] => self.site.unmount_store(),
+            ["mount"] => self.site.mount_store(),
             ["ask", number] => self.asked = index(number),
             ["note", name, "time"] => {
                 self.notes

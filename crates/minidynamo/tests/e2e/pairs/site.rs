@@ -53,6 +53,20 @@ impl Site {
         self.directory.path().join("store")
     }
 
+    fn unmounted_store(&self) -> PathBuf {
+        self.directory.path().join("unmounted")
+    }
+
+    pub(super) fn unmount_store(&self) {
+        fs::rename(self.store(), self.unmounted_store()).unwrap();
+        fs::create_dir(self.store()).unwrap();
+    }
+
+    /// Fails if a server has written to the empty directory.
+    pub(super) fn mount_store(&self) {
+        fs::rename(self.unmounted_store(), self.store()).unwrap();
+    }
+
     fn key_file(&self, name: &str) -> PathBuf {
         self.directory.path().join(format!("{name}.key"))
     }
