@@ -2161,7 +2161,7 @@ catalogue! {
     ForgedStartRoundsTime "forged-start-rounds-time" {
         mistake: "A restore rounds a whole second up to the start that plain files claim for its history.",
         violates: "no plain file decides the time of a restore",
-        needs: "forged plain manifests, and a forged index that hides the signed one",
+        needs: "forged plain manifests with an index that hides the signed one, and a router without the active key",
         caught_by: Test("router"),
     }
     DamagedCatalogueReplaced "damaged-catalogue-replaced" {

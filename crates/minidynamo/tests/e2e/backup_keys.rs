@@ -295,7 +295,9 @@ async fn a_restore_warns_that_a_history_may_have_ended_while_its_end_is_locked()
     let keys = path("backup.keys");
     let old_key = create_key(&keys).await;
     fs::copy(&keys, path("old.keys")).unwrap();
-    let mut dev = dev(&directory).with_variable("MINIDYNAMO_BACKUP_KEYS", &keys);
+    let mut dev = dev(&directory)
+        .with_variable("MINIDYNAMO_BACKUP_KEYS", &keys)
+        .with_variable("MINIDYNAMO_DATA_DIR", &path("data"));
     dev.start().await;
     let cli = Cli::new(dev.address());
     until_active(&cli, &old_key).await;

@@ -130,7 +130,15 @@ async fn a_forged_start_of_a_history_does_not_round_a_whole_second_up() {
     .await;
     let folder = site.only_archive().await;
     let store = Arc::clone(&site.store);
-    let forge = async |_: &mut Options| forge_start(&store, folder, second * 1000 + 500).await;
+    // Only a router without the active key reads a plain index. No file gets that key.
+    store.refuse(Some(""));
+    site.set_keys("ab");
+    site.until_key('b').await;
+    let forge = async |options: &mut Options| {
+        options.backup_keys.set(file("a"));
+        store.refuse(None);
+        forge_start(&store, folder, second * 1000 + 500).await;
+    };
     let site = site.restart(forge).await;
     let request = at(&second.into());
     let begun = site.things.call("RestoreTableToPointInTime", request).await;

@@ -184,7 +184,8 @@ async fn a_restore_of_an_older_backup_is_marked_if_only_the_newest_one_is_locked
 #[tokio::test(flavor = "multi_thread")]
 async fn a_count_that_fails_leaves_the_gauge_without_a_value() {
     let site = Site::start("a").await;
-    site.back_up().await;
+    site.begin_history().await;
+    site.end_history().await;
     site.until_locked(0).await;
     *site.store.unreadable.lock() = Some("archive.json".to_owned());
     site.set_keys("ab");
