@@ -1251,9 +1251,27 @@ catalogue! {
         caught_by: Test("datanode"),
     }
     SickLeadersCircle "sick-leaders-circle" {
-        mistake: "A leader whose reads stall hands over at once to a node on probation.",
+        mistake: "A leader whose reads stall always hands over at once to a node on probation.",
         violates: "when all nodes are sick, each shard keeps its leader",
         needs: "disks that all read slowly",
+        caught_by: Test("datanode"),
+    }
+    FirstStallWaits "first-stall-waits" {
+        mistake: "A stalled leader waits before its first transfer to a node on probation.",
+        violates: "a node on probation takes over from a stalled leader",
+        needs: "a stall soon after an election, and followers that are all on probation",
+        caught_by: Test("datanode"),
+    }
+    StalledNodeUnprobed "stalled-node-unprobed" {
+        mistake: "After its probation, a node gets an idle shard back without a test of its disk.",
+        violates: "a sick node gives up all its shards",
+        needs: "a disk that stays slow on the preferred leader of a shard that is only read",
+        caught_by: Test("datanode"),
+    }
+    TrialOfOneRound "trial-of-one-round" {
+        mistake: "A sick leader trusts a follower that has stored one entry in time.",
+        violates: "when all nodes are sick, each shard keeps its leader",
+        needs: "slow logs that are quick after a rest",
         caught_by: Test("datanode"),
     }
     SuccessorUntried "successor-untried" {

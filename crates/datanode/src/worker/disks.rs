@@ -200,8 +200,23 @@ impl Disks {
         self.probation.is_on()
     }
 
-    pub(super) fn probation_ticks(&self) -> u64 {
-        self.probation.length_ticks()
+    /// For how long the node has been sick without a gap.
+    pub(super) fn sick_ticks(&self) -> u64 {
+        self.probation.age_ticks()
+    }
+
+    /// For how long a stalled leader keeps a shard that has come back to it. A node that is unfit
+    /// for another reason gets no shard back, so its shards can't circle.
+    pub(super) fn wait_ticks(&self) -> u64 {
+        if self.is_unfit_without_stall() {
+            0
+        } else {
+            self.probation.wait_ticks()
+        }
+    }
+
+    fn is_unfit_without_stall(&self) -> bool {
+        !self.room.growth || self.wrong_clock
     }
 
     /// Called once per tick, with whether the node is sick and leads a shard.
@@ -249,7 +264,7 @@ impl Disks {
         let refuses_entries = (is_behind && !mutant!(FullFollowerAccepts)) || !self.room.entries;
         if refuses_entries {
             Fitness::Full
-        } else if !self.room.growth || self.wrong_clock || self.stall.is_some() {
+        } else if self.is_unfit_without_stall() || self.stall.is_some() {
             Fitness::Following
         } else if self.probation.is_on() && !mutant!(StallsForgotten) {
             Fitness::Unsteady

@@ -51,7 +51,8 @@ impl Worker {
         };
         let sickness = Sickness {
             stall: self.disks.stall(),
-            probation_ticks: self.disks.probation_ticks(),
+            sick_ticks: self.disks.sick_ticks(),
+            wait_ticks: self.disks.wait_ticks(),
             election_ticks: self.tuning.election_ticks.into(),
             now: self.relied.ticks(),
         };
@@ -107,12 +108,20 @@ impl Running {
         &self,
         fits: impl Fn(&FollowerProgress) -> bool,
     ) -> Option<FollowerProgress> {
+        self.successors(fits)
+            .max_by_key(|follower| (follower.fitness, follower.applied, follower.matched))
+    }
+
+    /// The followers that are reachable and match `fits`.
+    pub(super) fn successors(
+        &self,
+        fits: impl Fn(&FollowerProgress) -> bool,
+    ) -> impl Iterator<Item = FollowerProgress> {
         let followers = self.replica.progress().into_iter();
-        let there = followers.filter(|follower| {
+        followers.filter(move |follower| {
             let differs = self.content.differs(self.node_of(follower.id));
             follower.active && !differs && fits(follower)
-        });
-        there.max_by_key(|follower| (follower.fitness, follower.applied, follower.matched))
+        })
     }
 
     /// Whether a reachable follower is fit to lead.

@@ -10,6 +10,7 @@
 //! | for [`Tuning::preferred_leader_ticks`](crate::Tuning) in a row, the preferred leader has answered recently, has the entries that were committed one tick ago, and has applied those that were committed a few ticks ago | the transfer is due. One of the next ticks makes it; [`TRANSFERS_PER_TICK`] is the limit per tick |
 //! | the preferred leader lags, is silent, is not fit to lead or gets a snapshot; or a transfer is in progress; or contents are distrusted | the count starts again |
 //! | after a transfer, the preferred leader did not lead for as long as the wait before it | the next wait is twice as long, up to [`LONGEST_WAIT`] times the first one |
+//! | the preferred leader was on [probation](super::probation) | the leader appends an empty entry in each of the last [`PROBE_TICKS`] of the wait, so that a slow disk lags also if nobody writes |
 //!
 //! A distant preferred leader may lag by its [allowance](Allowances) more, because nearer followers
 //! commit without it. The transfer itself still waits for the whole log.
@@ -35,6 +36,9 @@ pub(super) const TRANSFERS_PER_TICK: u32 = 1;
 /// The longest wait for a preferred leader that does not keep the leadership, as a multiple of the
 /// shortest. With a shortest wait of five seconds, it is one minute.
 const LONGEST_WAIT: u32 = 12;
+
+/// Long enough for the news that the preferred leader has not applied the first of these entries.
+const PROBE_TICKS: u32 = 3 * NEWS_TICKS;
 
 /// For each distant node: two round trips in ticks. A transfer must end within an election timeout,
 /// so half of that is the limit.
@@ -66,6 +70,8 @@ pub(super) struct PreferredLeader {
     led: u32,
     /// The number of transfers to it that did not last.
     failed: u32,
+    /// It has reported a probation since it last led.
+    has_stalled: bool,
     /// The commit indexes of the latest tick and of those within the allowance, newest first.
     allowed: VecDeque<Index>,
     /// The oldest of them. The preferred leader must have it.
@@ -136,6 +142,7 @@ impl PreferredLeader {
         match sight {
             Sight::Preferred => {
                 self.ready = 0;
+                self.has_stalled = false;
                 self.led = self.led.saturating_add(1);
                 if self.led >= wait(shortest, self.failed.saturating_sub(1)) {
                     self.failed = 0;
@@ -178,6 +185,7 @@ impl PreferredLeader {
         let allowance = allowances.0.get(&NodeId(preferred_leader.node));
         self.note_committed(replica.committed(), allowance.copied().unwrap_or(0));
         self.note(sight, shortest_wait);
+        self.probe(replica, preferred_leader.id, shortest_wait);
         if *transfers == 0 || !self.is_due(shortest_wait) {
             return;
         }
@@ -186,6 +194,18 @@ impl PreferredLeader {
         }
         // A refused transfer also counts, so that it is not tried again on every tick.
         self.transferred();
+    }
+
+    /// Gives work to a preferred leader that has stalled, shortly before the transfer is due.
+    fn probe(&mut self, replica: &mut Replica, id: ReplicaId, shortest_wait: u32) {
+        let is_unsteady = |it: &FollowerProgress| it.id == id && it.fitness == Fitness::Unsteady;
+        self.has_stalled |= replica.progress().iter().any(is_unsteady);
+        let ticks_left = wait(shortest_wait, self.failed).saturating_sub(self.ready);
+        let is_near = self.ready > 0 && (1..=PROBE_TICKS).contains(&ticks_left);
+        if self.has_stalled && is_near && !mutant!(StalledNodeUnprobed) {
+            // Not refused, because the replica leads and no transfer is in progress.
+            let _ = replica.propose_noop();
+        }
     }
 
     pub(super) fn node(&self) -> Option<NodeId> {

@@ -19,6 +19,8 @@ const LONGEST_PERIODS: u32 = 60;
 const MOST_STRIKES: u32 = 7;
 /// So many periods without a stall remove a strike.
 const PERIODS_TO_FORGIVE: u32 = 12;
+/// The longest [wait](Probation::wait_ticks), in periods.
+pub(super) const LONGEST_WAIT_PERIODS: u32 = 12;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -29,6 +31,8 @@ pub(super) struct Probation {
     ticks_since_stall: u32,
     /// The length of the probation that follows the latest stall.
     length_ticks: u32,
+    /// For how long the probation has been on without a gap.
+    age_ticks: u64,
 }
 
 impl Probation {
@@ -39,6 +43,7 @@ impl Probation {
             ticks_since_strike: u32::MAX,
             ticks_since_stall: u32::MAX,
             length_ticks: 0,
+            age_ticks: 0,
         }
     }
 
@@ -51,6 +56,7 @@ impl Probation {
         } else if (self.ticks_since_stall).is_multiple_of(self.ticks(PERIODS_TO_FORGIVE)) {
             self.strikes = self.strikes.saturating_sub(1);
         }
+        self.age_ticks = if self.is_on() { self.age_ticks + 1 } else { 0 };
     }
 
     fn note_stall(&mut self) {
@@ -82,8 +88,14 @@ impl Probation {
         self.ticks_since_stall < self.period_ticks
     }
 
-    pub(super) fn length_ticks(&self) -> u64 {
-        self.length_ticks.into()
+    pub(super) fn age_ticks(&self) -> u64 {
+        self.age_ticks
+    }
+
+    /// The time between two tries to hand a shard to other sick nodes. It grows with the probation.
+    pub(super) fn wait_ticks(&self) -> u64 {
+        let longest = self.ticks(LONGEST_WAIT_PERIODS);
+        self.length_ticks.min(longest).into()
     }
 }
 

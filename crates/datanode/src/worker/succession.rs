@@ -3,24 +3,32 @@
 //!
 //! An idle follower does not know whether its own disk works. If it doesn't, or if too few voters
 //! can store a vote, a transfer deposes the leader and elects no other. So the leader first holds a
-//! *trial*: it appends an empty entry, and observes who stores it within an election timeout. The
-//! trial also shows the followers with sick disks that they are stalled.
+//! *trial*. In each of its rounds, it appends an empty entry, and observes who stores it within an
+//! election timeout. The trial also shows the followers with sick disks that they are stalled.
 //!
-//! A successor has passed the trial, has applied the entry, and can get a majority of votes.
+//! A successor has passed all rounds, has applied the first entry, and can get a majority of votes.
 //!
 //! | the follower's fitness | it takes over if the leader |
 //! |---|---|
 //! | `Leading` | is sick |
-//! | `Unsteady` | is stalled, and has led for as long as its probation lasts, or its log is stalled |
-//! | `Damaged` | meets the same condition, and can't write |
+//! | `Unsteady` | is stalled |
+//! | `Damaged` | is stalled, and can't write |
 //!
-//! The wait keeps leaders from circling when all disks read slowly, because the reads and their stall
-//! move with the leadership. A stalled log needs no wait, since the trial compares the logs.
+//! If all disks read slowly, the reads and their stall move with the leadership, which would circle.
+//! So if a shard comes back during one probation, its leader waits up to a minute before it chooses
+//! an `Unsteady` or `Damaged` follower again. Equally fit followers take over in the order of their
+//! ids, so the others have had their turn by then. A stalled log needs no wait, since the trial
+//! compares the logs.
 
-use raft::{Fitness, FollowerProgress};
+use std::cmp::Reverse;
+
+use raft::{Fitness, FollowerProgress, Index, ReplicaId};
 
 use super::disks::Stall;
 use super::group::{Running, Succession, Trial};
+
+/// A slow disk is often quick once or twice, above all after a rest. An election needs more.
+pub(super) const ROUNDS: u32 = 4;
 
 /// The pause between two trials doubles so many times, which spares disks that are all slow.
 const MOST_DOUBLINGS: u32 = 3;
@@ -30,14 +38,17 @@ const MOST_DOUBLINGS: u32 = 3;
 pub(super) struct Sickness {
     /// `None` between two stalls.
     pub(super) stall: Option<Stall>,
-    pub(super) probation_ticks: u64,
+    /// For how long the node has been stalled or on probation without a gap.
+    pub(super) sick_ticks: u64,
+    /// For how long it leads a shard that has come back, before another sick node gets a try.
+    pub(super) wait_ticks: u64,
     pub(super) election_ticks: u64,
     /// The number of this tick.
     pub(super) now: u64,
 }
 
 impl Sickness {
-    /// For how long a trial's result counts.
+    /// For how long a trial's result counts, from the beginning of its last round.
     fn trial_ticks(self) -> u64 {
         2 * self.election_ticks
     }
@@ -52,6 +63,7 @@ impl Running {
                 term,
                 began_at: now,
                 trial: None,
+                gave_up_at: self.succession.gave_up_at,
             };
         }
     }
@@ -67,31 +79,49 @@ impl Running {
         let least_fitness = self.least_fitness_of_successor(sickness);
         let learner = self.learner();
         let is_fit = |it: &FollowerProgress| it.fitness >= least_fitness && Some(it.id) != learner;
-        let proven = self.successor(|it| is_fit(it) && self.is_proven(it, sickness));
+        let own = self.replica.id();
+        let proven = self
+            .successors(|it| is_fit(it) && self.is_proven(it, sickness))
+            .max_by_key(|it| (it.fitness, Reverse(it.id.0.wrapping_sub(own.0))));
         if let Some(best) = proven {
             // Refused only if the follower is no voter any more.
             let _ = self.replica.transfer_leadership(best.id);
+            if sickness.stall.is_some() {
+                self.succession.gave_up_at = Some(sickness.now);
+            }
         } else if self.successor(is_fit).is_some() && !mutant!(IdleShardsStay) {
             self.begin_trial_if_due(sickness);
         }
     }
 
     fn least_fitness_of_successor(&self, sickness: Sickness) -> Fitness {
-        let led_ticks = sickness.now - self.succession.began_at;
-        let must_wait = led_ticks < sickness.probation_ticks && !mutant!(SickLeadersCircle);
         match sickness.stall {
             None => Fitness::Leading,
             Some(Stall::Log) => Fitness::Damaged,
-            Some(_) if must_wait => Fitness::Leading,
+            Some(_) if self.must_wait(sickness) => Fitness::Leading,
             Some(Stall::Applier) => Fitness::Damaged,
             Some(Stall::Other) => Fitness::Unsteady,
         }
     }
 
+    /// Whether the shard has come back during this node's sickness, and only a short while ago.
+    fn must_wait(&self, sickness: Sickness) -> bool {
+        let Succession {
+            began_at,
+            gave_up_at,
+            ..
+        } = self.succession;
+        let has_come_back = gave_up_at
+            .is_some_and(|at| at < began_at && sickness.now - at < sickness.sick_ticks)
+            || mutant!(FirstStallWaits);
+        let led_ticks = sickness.now - began_at;
+        has_come_back && led_ticks < sickness.wait_ticks && !mutant!(SickLeadersCircle)
+    }
+
     fn begin_trial_if_due(&mut self, sickness: Sickness) {
         let mut repeats = 0;
         if let Some(last) = &self.succession.trial {
-            let age = sickness.now - last.began_at;
+            let age = sickness.now - last.round_began_at;
             let pause = sickness.trial_ticks() << last.repeats;
             if age < pause {
                 return;
@@ -100,31 +130,70 @@ impl Running {
                 repeats = (last.repeats + 1).min(MOST_DOUBLINGS);
             }
         }
+        // A round should not wait for replicas that are known to fail it.
+        let followers = self.replica.progress().into_iter();
+        let working = followers.filter(|it| it.active && it.fitness > Fitness::Full);
+        let mut remaining: Vec<_> = working.map(|it| it.id).collect();
+        if sickness.stall != Some(Stall::Log) {
+            remaining.push(self.replica.id());
+        }
         let committed = self.replica.committed();
         if let Ok(index) = self.replica.propose_noop() {
             self.succession.trial = Some(Trial {
-                index,
                 committed,
-                began_at: sickness.now,
+                first: index,
+                latest: index,
+                round_began_at: sickness.now,
+                rounds_left: if mutant!(TrialOfOneRound) { 1 } else { ROUNDS },
                 repeats,
-                passed: Vec::new(),
+                remaining,
             });
         }
     }
 
     fn watch_trial(&mut self, sickness: Sickness) {
-        let Some(trial) = &mut self.succession.trial else {
+        let running = self.succession.trial.take_if(|it| it.rounds_left > 0);
+        let Some(mut trial) = running else {
             return;
         };
-        if sickness.now - trial.began_at > sickness.election_ticks {
+        let age = sickness.now - trial.round_began_at;
+        if age > sickness.election_ticks {
+            // The node was healthy meanwhile, so nobody has observed the round.
             return;
         }
-        let followers = self.replica.progress().into_iter();
-        let stored = followers.filter(|it| it.matched >= trial.index);
-        trial.passed = stored.map(|it| it.id).collect();
-        if self.replica.persisted_index() >= trial.index {
-            trial.passed.push(self.replica.id());
+        let has_stored = |id: &ReplicaId| self.has_stored(*id, trial.latest);
+        if age == sickness.election_ticks || trial.remaining.iter().all(has_stored) {
+            trial.remaining.retain(has_stored);
+            self.end_round(&mut trial, sickness.now);
         }
+        self.succession.trial = Some(trial);
+    }
+
+    /// Begins the next round, unless the result is clear.
+    fn end_round(&mut self, trial: &mut Trial, now: u64) {
+        trial.rounds_left -= 1;
+        if trial.rounds_left == 0 {
+            return;
+        }
+        if self.has_votes(trial)
+            && let Ok(index) = self.replica.propose_noop()
+        {
+            trial.latest = index;
+            trial.round_began_at = now;
+        } else {
+            trial.rounds_left = 0;
+            trial.remaining.clear();
+        }
+    }
+
+    fn has_stored(&self, id: ReplicaId, index: Index) -> bool {
+        if id == self.replica.id() {
+            return self.replica.persisted_index() >= index;
+        }
+        let followers = self.replica.progress();
+        followers
+            .iter()
+            .any(|it| it.id == id && it.matched >= index)
     }
 
     /// Whether a recent trial shows that the follower is level, and would win an election.
@@ -135,9 +204,10 @@ impl Running {
         let Some(trial) = &self.succession.trial else {
             return false;
         };
-        let is_recent = sickness.now - trial.began_at < sickness.trial_ticks();
-        let is_level = follower.applied >= trial.index.min(self.replica.committed());
-        is_recent && is_level && trial.passed.contains(&follower.id) && self.has_votes(trial)
+        let has_passed = trial.rounds_left == 0 && trial.remaining.contains(&follower.id);
+        let is_recent = sickness.now - trial.round_began_at < sickness.trial_ticks();
+        let is_level = follower.applied >= trial.first.min(self.replica.committed());
+        has_passed && is_recent && is_level && self.has_votes(trial)
     }
 
     /// Whether a majority can store its votes. A voter that lags can't take the trial, and may need
@@ -148,7 +218,7 @@ impl Running {
             it.matched < trial.committed && it.active && it.fitness > Fitness::Full
         };
         let can_vote = |id| {
-            trial.passed.contains(&id)
+            trial.remaining.contains(&id)
                 || followers.iter().any(|it| it.id == id && lags_but_works(it))
         };
         self.replica.membership().is_quorum(can_vote) || mutant!(SuccessorWithoutVotes)

@@ -7,6 +7,7 @@ use raft::Role;
 
 use super::harness::{BACKLOG_BYTES, Harness, get, put};
 use crate::tuning::Tuning;
+use crate::worker::succession::ROUNDS;
 use crate::worker::{Input, Room};
 use model::Response;
 
@@ -16,6 +17,11 @@ fn with_follower() -> (Harness, NodeId, NodeId) {
     let leader = harness.elect();
     let [follower, _] = harness.others(leader);
     (harness, leader, follower)
+}
+
+/// The leader notices its stall, and each round of its trial takes one tick.
+fn ticks_to_hand_over() -> usize {
+    (2 * Tuning::default().election_ticks + 3 + ROUNDS) as usize
 }
 
 /// Writes this many bytes through the leader, with one tick per write.
@@ -95,8 +101,7 @@ pub(super) fn a_leader_that_can_t_apply_hands_over_and_gets_nothing_back_before_
     harness.hold_applier(preferred_leader, true);
     let lost = harness.ask(preferred_leader, put("a", "1"));
     let election = Tuning::default().election_ticks as usize;
-    // The followers report with their next heartbeat that they have applied the trial's entry.
-    harness.ticks(2 * election + 5);
+    harness.ticks(ticks_to_hand_over());
     let next = harness
         .leader_but(preferred_leader)
         .expect("another one leads");
@@ -127,7 +132,7 @@ fn a_leader_whose_own_log_hangs_hands_over_too() {
     let (mut harness, leader, _) = with_follower();
     harness.hold_log(leader, true);
     harness.settle_write(leader, "a", "1");
-    harness.ticks(2 * Tuning::default().election_ticks as usize + 3);
+    harness.ticks(ticks_to_hand_over());
     let next = harness.leader_but(leader).expect("another one leads");
     harness.settle_write(next, "a", "2");
 }

@@ -5,6 +5,8 @@ use model::NodeId;
 use raft::Role;
 
 use super::harness::{Harness, SHARD, get, put};
+use crate::tuning::Tuning;
+use crate::worker::probation::LONGEST_WAIT_PERIODS;
 use crate::worker::{Input, Room};
 
 const SECOND: usize = 20;
@@ -47,6 +49,56 @@ fn all_unsteady() -> Harness {
     harness.ticks(10 * SECOND);
     assert_eq!(harness.leader(), Some(PREFERRED));
     harness
+}
+
+/// For so many seconds, these logs sync at once after a rest, and then not for 900 ms. That is no stall.
+fn throttle_logs(harness: &mut Harness, nodes: &[NodeId], seconds: usize) {
+    const REST_TICKS: usize = 18;
+    let mut rested = vec![REST_TICKS; nodes.len()];
+    for _ in 0..seconds * SECOND {
+        for &node in nodes {
+            harness.hold_log(node, true);
+        }
+        harness.ticks(1);
+        for (&node, rested) in nodes.iter().zip(&mut rested) {
+            *rested += 1;
+            if *rested >= REST_TICKS && harness.waits_for_log(node) {
+                *rested = 0;
+                harness.hold_log(node, false);
+            }
+        }
+        harness.settle();
+    }
+    for &node in nodes {
+        harness.hold_log(node, false);
+    }
+}
+
+/// Reads for a second from the leader, whose applier hangs as long as it leads.
+fn stall_reads_of_leader(harness: &mut Harness) {
+    let leader = harness.leader().expect("a leader");
+    harness.hold_applier(leader, true);
+    harness.ask(leader, get("a"));
+    for _ in 0..SECOND {
+        harness.ticks(1);
+        if harness.leader() != Some(leader) {
+            harness.hold_applier(leader, false);
+        }
+    }
+}
+
+/// How often each node may try to lead within so many seconds, if each try stalls. The pause after a
+/// try is its probation, which doubles, or else the longest wait of the leader.
+fn most_tries(seconds: usize) -> u64 {
+    let period = Tuning::default().preferred_leader_ticks as usize;
+    let longest = period * LONGEST_WAIT_PERIODS as usize;
+    let (mut tries, mut next_at, mut pause) = (0, 0, period);
+    while next_at <= seconds * SECOND {
+        tries += 1;
+        next_at += pause;
+        pause = longest.min(2 * pause);
+    }
+    tries
 }
 
 #[test]
@@ -147,6 +199,69 @@ fn a_node_on_probation_takes_over_from_a_stalled_full_or_damaged_leader() {
 }
 
 #[test]
+fn a_new_leader_that_stalls_hands_over_at_once_until_each_node_has_had_its_turn() {
+    let mut harness = all_unsteady();
+    for next in [NODES[1], NODES[2], NODES[0]] {
+        stall_reads_of_leader(&mut harness);
+        stall_reads_of_leader(&mut harness);
+        assert_eq!(harness.leader(), Some(next));
+    }
+    for _ in 0..58 {
+        stall_reads_of_leader(&mut harness);
+        assert_eq!(harness.leader(), Some(NODES[0]));
+    }
+    harness.ticks(3 * SECOND);
+    assert_eq!(harness.leader(), Some(NODES[1]));
+}
+
+#[test]
+fn a_stalled_leader_with_a_full_disk_does_not_wait() {
+    let mut harness = all_unsteady();
+    for node in NODES {
+        stall(&mut harness, &[node], 1);
+    }
+    stall(&mut harness, &[PREFERRED], 2);
+    assert_eq!(harness.leader(), Some(PREFERRED));
+    let room = Room {
+        growth: false,
+        entries: true,
+    };
+    harness.input(PREFERRED, Input::OtherWorkerStalled(true));
+    harness.ticks(1);
+    harness.input(PREFERRED, Input::Room(room));
+    harness.ticks(SECOND);
+    assert_eq!(led(&mut harness, PREFERRED), 0);
+}
+
+#[test]
+fn each_failed_try_of_one_node_ends_at_once_although_the_others_are_on_probation() {
+    let mut harness = rested(1);
+    stall(&mut harness, &NODES[1..], 40);
+    for _ in 0..3 {
+        stall_reads_of_leader(&mut harness);
+        stall_reads_of_leader(&mut harness);
+        assert_eq!(led(&mut harness, PREFERRED), 0);
+        let is_back = (0..30).any(|_| {
+            harness.ticks(SECOND);
+            harness.leader() == Some(PREFERRED)
+        });
+        assert!(is_back);
+    }
+}
+
+#[test]
+fn an_idle_shard_returns_only_once_the_slow_log_of_its_preferred_leader_has_recovered() {
+    let mut harness = rested(1);
+    stall(&mut harness, &[PREFERRED], 2);
+    let term = harness.status(PREFERRED).term;
+    throttle_logs(&mut harness, &[PREFERRED], 60);
+    assert_eq!(harness.status(PREFERRED).term, term);
+    assert_eq!(led(&mut harness, PREFERRED), 0);
+    harness.ticks(7 * SECOND);
+    assert_eq!(harness.leader(), Some(PREFERRED));
+}
+
+#[test]
 fn a_node_on_probation_gets_a_snapshot() {
     let mut harness = rested(1);
     let away = NODES[1];
@@ -175,30 +290,12 @@ fn a_hung_log_moves_the_leadership_among_nodes_on_probation() {
 fn leaders_do_not_circle_if_reads_stall_on_every_node() {
     let mut harness = rested(1);
     let first_term = harness.status(PREFERRED).term;
-    let mut term_after_a_minute = 0;
-    for second in 0..200 {
-        // Only the leader has reads to run.
-        let leader = harness.leader().expect("a leader");
-        for node in NODES {
-            harness.hold_applier(node, node == leader);
-        }
-        harness.ask(leader, get("a"));
-        for _ in 0..SECOND {
-            harness.ticks(1);
-            if harness.leader() != Some(leader) {
-                harness.hold_applier(leader, false);
-            }
-        }
-        if second == 60 {
-            term_after_a_minute = harness.status(PREFERRED).term;
-        }
+    for seconds in 1..=600 {
+        stall_reads_of_leader(&mut harness);
+        let moves = harness.status(PREFERRED).term - first_term;
+        let most = NODES.len() as u64 * most_tries(seconds);
+        assert!(moves <= most, "{moves} moves after {seconds} s");
     }
-    let last_term = harness.status(PREFERRED).term;
-    let moves = (
-        term_after_a_minute - first_term,
-        last_term - term_after_a_minute,
-    );
-    assert!(moves.0 <= 10 && moves.1 <= 3, "{moves:?}");
 }
 
 #[test]
@@ -234,6 +331,15 @@ fn followers_whose_logs_are_too_slow_for_an_election_do_not_take_over() {
         }
         harness.ticks(1);
     }
+    assert_eq!(harness.status(PREFERRED).term, term);
+}
+
+#[test]
+fn followers_whose_logs_are_quick_only_after_a_rest_do_not_take_over() {
+    let mut harness = rested(1);
+    let term = harness.status(PREFERRED).term;
+    harness.input(PREFERRED, Input::OtherWorkerStalled(true));
+    throttle_logs(&mut harness, &NODES, 30);
     assert_eq!(harness.status(PREFERRED).term, term);
 }
 
@@ -277,12 +383,24 @@ fn a_stalled_node_says_so_once_it_has_led_for_15_seconds() {
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, is_noticed};
     let gives_up = a_stalled_node_gives_up_the_shards_that_nobody_writes;
-    let cases: [(Mutant, fn()); 5] = [
+    let cases: [(Mutant, fn()); 8] = [
         (Mutant("StalledReadsUnnoticed"), gives_up),
         (Mutant("WorkerStallsAlone"), gives_up),
         (
             Mutant("SickLeadersCircle"),
             leaders_do_not_circle_if_reads_stall_on_every_node,
+        ),
+        (
+            Mutant("FirstStallWaits"),
+            a_new_leader_that_stalls_hands_over_at_once_until_each_node_has_had_its_turn,
+        ),
+        (
+            Mutant("StalledNodeUnprobed"),
+            an_idle_shard_returns_only_once_the_slow_log_of_its_preferred_leader_has_recovered,
+        ),
+        (
+            Mutant("TrialOfOneRound"),
+            followers_whose_logs_are_quick_only_after_a_rest_do_not_take_over,
         ),
         (
             Mutant("SuccessorUntried"),
