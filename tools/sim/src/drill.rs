@@ -17,7 +17,7 @@
 //! | `yes-is-safe` | all shards serve after each node has stopped that got a yes from `ok-to-stop` |
 //! | `yes-comes` | in a healthy cluster, a node gets a yes |
 //! | `sick-node-steps-aside` | soon after a disk became sick, its node leads nothing, and consistent reads succeed |
-//! | `sick-leaders-stay` | while all disks hang, each shard keeps its leader |
+//! | `sick-leaders-stay` | while all disks are slow or hang, each shard keeps its leader |
 
 mod absence;
 mod backlog;

@@ -1,9 +1,8 @@
 //! One disk after the other is flaky, slow or hung, while clients only read a table that has rested.
-//! In the end all disks hang.
+//! In the end all disks are slow, or hang.
 //!
 //! The nodes stay on probation, so the last one must hand over to nodes that have stalled before.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::{join, join_all};
@@ -24,6 +23,8 @@ const KEYS: u32 = 24;
 const READS_PER_SECOND: u32 = 20;
 /// After this time, a sick node has handed over its shards.
 const GRACE: Duration = Duration::from_secs(4);
+/// A slow disk's delays are random, so it may work for a few seconds before its first stall.
+const SLOW_GRACE: Duration = Duration::from_secs(6);
 /// A read that takes longer has failed.
 const READ_TIMEOUT: Duration = Duration::from_millis(1500);
 
@@ -55,26 +56,38 @@ impl Script {
         futures::future::try_join_all(puts).await?;
         // Each shard writes a checkpoint after its last write, and then quiesces.
         sleep(6 * SECOND).await;
-        let first = self.any_node();
-        let [second, third] = [0, 1].map(|step| HostId((first.0 + step) % 3 + 1));
-        let works = Speed::default();
-        let flaky = [(Speed::NONE, 6), (works, 3), (Speed::NONE, 3), (works, 2)];
-        self.perhaps_under_load(self.read_beside(first, "flaky", &flaky))
-            .await?;
-        // Without work, this node would not know that it is still slow, and get another try.
-        self.under(LOAD, self.read_beside(second, "slow", &[(SLOW, 10)]))
-            .await?;
-        self.perhaps_under_load(self.read_beside(third, "hung", &[(Speed::NONE, 8)]))
-            .await?;
-        self.under(LOAD, self.hang_all()).await
+        // Without any write, only the reads show that a disk is sick.
+        if self.seed.is_multiple_of(2) {
+            self.sicken_all_in_turn().await
+        } else {
+            self.under(LOAD, self.sicken_all_in_turn()).await
+        }
     }
 
-    /// Every other seed writes another table meanwhile. Otherwise only reads show the fault.
-    async fn perhaps_under_load(&self, work: impl Future<Output = Checked>) -> Checked {
-        if self.seed.is_multiple_of(2) {
-            work.await
+    async fn sicken_all_in_turn(&self) -> Checked {
+        let works = Speed::default();
+        let flaky: &[Phase] = if (self.seed / 2).is_multiple_of(2) {
+            &[(Speed::NONE, 4), (works, 3), (Speed::NONE, 4), (works, 3)]
         } else {
-            self.under(LOAD, work).await
+            &[(Speed::NONE, 12), (works, 8), (Speed::NONE, 3)]
+        };
+        let kinds: [(&str, Duration, &[Phase]); 3] = [
+            ("flaky", GRACE, flaky),
+            // This outlasts a probation, after which an idle node believes that it has recovered.
+            ("slow", SLOW_GRACE, &[(SLOW, 25)]),
+            ("hung", GRACE, &[(Speed::NONE, 8)]),
+        ];
+        let mut node = self.any_node();
+        for (kind, grace, phases) in kinds {
+            self.read_beside(node, kind, grace, phases).await?;
+            // The node catches up, so that two nodes work in the next round.
+            sleep(3 * SECOND).await;
+            node = HostId(node.0 % 3 + 1);
+        }
+        if (self.seed / 4) % 3 == 2 {
+            self.sicken_all("hung", Speed::NONE).await
+        } else {
+            self.sicken_all("slow", SLOW).await
         }
     }
 
@@ -92,46 +105,51 @@ impl Script {
         .await;
     }
 
-    async fn read_beside(&self, node: HostId, kind: &str, phases: &[Phase]) -> Checked {
+    async fn read_beside(
+        &self,
+        node: HostId,
+        kind: &str,
+        grace: Duration,
+        phases: &[Phase],
+    ) -> Checked {
         let seconds = phases.iter().map(|phase| phase.1).sum();
         let fault = async {
-            let (mut leaders, mut elapsed) = (BTreeSet::new(), Duration::ZERO);
+            let (mut leads_at, mut elapsed) = (Vec::new(), Duration::ZERO);
             for &(speed, seconds) in phases {
                 self.set_speed(node, speed).await;
                 for _ in 0..seconds {
                     sleep(SECOND).await;
                     elapsed += SECOND;
-                    if elapsed >= GRACE {
-                        leaders.extend(self.leaders().await.into_iter().map(|it| it.1));
+                    if elapsed >= grace && self.leaders().await.iter().any(|it| it.1 == node) {
+                        leads_at.push(elapsed);
                     }
                 }
             }
             self.set_speed(node, Speed::default()).await;
-            leaders
+            leads_at
         };
-        let (leaders, failed) = join(fault, self.failed_reads(seconds)).await;
+        let (leads_at, mut failed) = join(fault, self.failed_reads(seconds)).await;
+        failed.retain(|began| *began >= grace);
         let seen = format!(
-            "with a {kind} disk on host {}, {failed} reads fail, and {leaders:?} lead",
+            "with a {kind} disk, host {} leads at {leads_at:?}, and reads fail at {failed:?}",
             node.0
         );
-        // The node catches up, so that two nodes work in the next round.
-        sleep(3 * SECOND).await;
-        let holds = failed == 0 && !leaders.contains(&node);
+        let holds = failed.is_empty() && leads_at.is_empty();
         self.require("sick-node-steps-aside", holds, seen)
     }
 
-    async fn hang_all(&self) -> Checked {
+    async fn sicken_all(&self, kind: &str, speed: Speed) -> Checked {
         let nodes = [1, 2, 3].map(HostId);
-        // The writes have woken their shards.
-        sleep(SECOND).await;
         let before = self.leaders().await;
-        join_all(nodes.map(|node| self.set_speed(node, Speed::NONE))).await;
-        self.failed_reads(6).await;
+        join_all(nodes.map(|node| self.set_speed(node, speed))).await;
+        self.failed_reads(12).await;
         let after = self.leaders().await;
         let problems = self.clients[0].status().await.map(|it| it.problems);
         join_all(nodes.map(|node| self.set_speed(node, Speed::default()))).await;
         let holds = after == before && problems.as_ref().is_ok_and(Vec::is_empty);
-        let seen = format!("the terms and leaders {before:?} became {after:?}, with {problems:?}");
+        let seen = format!(
+            "with all disks {kind}, the terms and leaders {before:?} became {after:?}, with {problems:?}"
+        );
         self.require("sick-leaders-stay", holds, seen)
     }
 
@@ -153,8 +171,8 @@ impl Script {
         .await
     }
 
-    /// Reads consistently through all routers. Counts the failures after [`GRACE`].
-    async fn failed_reads(&self, seconds: u32) -> usize {
+    /// Reads consistently through all routers. Returns the start times of the reads that fail.
+    async fn failed_reads(&self, seconds: u32) -> Vec<Duration> {
         let fails = |number: u32| async move {
             let due = SECOND * number / READS_PER_SECOND;
             sleep(due).await;
@@ -162,9 +180,10 @@ impl Script {
             let request = json!({"TableName": RESTED, "Key": key, "ConsistentRead": true});
             let region = (number / KEYS) as usize % self.clients.len();
             let answer = timeout(READ_TIMEOUT, self.call_in(region, "GetItem", &request)).await;
-            due >= GRACE && !matches!(answer, Ok(Ok(answer)) if answer["Item"] == key)
+            let is_right = matches!(answer, Ok(Ok(answer)) if answer["Item"] == key);
+            (!is_right).then_some(due)
         };
         let results = join_all((0..seconds * READS_PER_SECOND).map(fails)).await;
-        results.into_iter().filter(|has_failed| *has_failed).count()
+        results.into_iter().flatten().collect()
     }
 }

@@ -100,7 +100,7 @@ pub(super) fn stopping() -> Scenario {
 }
 
 pub(super) fn sick_disks() -> Scenario {
-    let about = "a table is only read, while one disk is flaky, slow or hung, and then all hang";
+    let about = "a table is only read, while one disk is flaky, slow or hung, and then all are";
     scripted(Drill::SickDisks, ANY, 2000, base("sick-disks", about))
 }
 
