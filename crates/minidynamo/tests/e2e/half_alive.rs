@@ -1,13 +1,15 @@
 //! One part of a data node stops, while the rest of its process runs.
 #![cfg(target_os = "linux")]
 
+use std::path::Path;
 use std::time::Duration;
 
-use api::symptoms::STALLED_LEADER;
+use api::symptoms::{DISK_NEARLY_FULL, STALLED_LEADER};
 use api::v1::{GetRequest, NodeStatus, ScanRequest};
 use futures::future::{join_all, try_join_all};
 use rustix::process::Signal;
 use serde_json::json;
+use storage::disk::{Disk as _, RealDisk};
 
 use crate::support::{
     Cluster, ClusterOptions, Http, Output, admin_address, binary, crate_folder, eventually,
@@ -162,6 +164,74 @@ async fn a_node_with_slow_reads_gives_up_idle_shards_and_the_check_fails_if_all_
         () = observe => {}
         _ = join_all((0..READERS).map(read_on)) => {}
     }
+}
+
+/// Mounts a small file system at `$0`. A group then keeps 8 MiB of its log.
+const SMALL: &str = "mkdir -p \"$0\" && mount -t tmpfs -o size=256m tmpfs \"$0\" && exec \"$@\"";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_on_probation_gets_a_snapshot_and_takes_over_from_a_full_leader() {
+    let mut cluster = prepare(&[
+        "--catch-up-space=1MiB",
+        "--min-free-space=64MiB",
+        "--exit-when-stuck=never",
+    ])
+    .await;
+    for node in 0..3 {
+        let dir = cluster.data_dir(node).display().to_string();
+        let wrapper = ["unshare", "--mount", "sh", "-c", SMALL, &dir];
+        let trial = [&wrapper[..], &["true"]].concat();
+        if Output::of_words(&trial).await.code != 0 {
+            return skip::because("it needs mount namespaces");
+        }
+        let process = cluster.nodes.remove(node).under(&wrapper);
+        cluster.nodes.insert(node, process);
+    }
+    cluster.start_all().await;
+    cluster.tables(0).create("people", 1, 3).await.unwrap();
+    cluster.assert_replicas_equal("people").await;
+    let (kv, sick) = (cluster.kv(0), cluster.busiest_leader().await);
+    let until_logged = async |text: &str| {
+        eventually(text, TIMEOUT, || async {
+            let log = cluster.nodes[sick].stderr();
+            log.contains(text).then_some(()).ok_or(log)
+        })
+        .await;
+    };
+
+    cluster.nodes[sick].signal(Signal::URG);
+    let value = "x".repeat(300_000);
+    for key in 0..100 {
+        let put = || kv.put("people", key.to_string(), value.clone());
+        eventually("a put", TIMEOUT, put).await;
+    }
+    // Such a long stall gives the longest probation.
+    until_logged("has made no progress for 30 s").await;
+    cluster.nodes[sick].signal(Signal::URG);
+    until_logged("a snapshot was received").await;
+    until_node(&cluster, sick, "it follows on probation", |it| {
+        it.leaders == 0 && it.trouble.contains("the last choice as a leader")
+    })
+    .await;
+
+    for node in (0..3).filter(|it| *it != sick) {
+        let id = cluster.nodes[node].id();
+        let dir = format!("/proc/{id}/root{}", cluster.data_dir(node).display());
+        let free = RealDisk.space(Path::new(&dir)).unwrap().free;
+        let ballast = RealDisk.create(&Path::new(&dir).join("ballast")).unwrap();
+        ballast.preallocate(free - (24 << 20)).unwrap();
+        until_node(&cluster, node, "it is full, and leads nothing", |it| {
+            it.leaders == 0 && it.trouble.contains(DISK_NEARLY_FULL)
+        })
+        .await;
+    }
+    eventually("a put", TIMEOUT, || kv.put("people", "ada", "lovelace")).await;
+    let found = kv.get("people", "99").await.unwrap();
+    assert!(found == Some(value));
+    until_node(&cluster, sick, "it leads on probation", |it| {
+        it.leaders > 0 && it.trouble.contains("the last choice as a leader")
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

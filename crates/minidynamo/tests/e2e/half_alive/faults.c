@@ -2,6 +2,7 @@
 //
 // SIGUSR1  from now on, reads of the state store's tables never return.
 // SIGWINCH from now on, each of these reads takes two seconds.
+// SIGURG   syncs of files hang until the next such signal.
 // SIGUSR2  one reading of the clock fails, so that Rust panics. It is the next one within the function that
 //          PANIC_IN names by its offset and its size, as `nm --print-size` prints them.
 #define _GNU_SOURCE
@@ -21,6 +22,7 @@ enum { MOST_FRAMES = 16 };
 
 static atomic_bool reads_hang;
 static atomic_bool reads_crawl;
+static atomic_bool syncs_hang;
 static atomic_bool panic_is_due;
 static unsigned long function_start;
 static unsigned long function_size;
@@ -30,6 +32,8 @@ static void on_signal(int number) {
         reads_hang = true;
     } else if (number == SIGWINCH) {
         reads_crawl = true;
+    } else if (number == SIGURG) {
+        syncs_hang = !syncs_hang;
     } else {
         panic_is_due = true;
     }
@@ -54,6 +58,7 @@ __attribute__((constructor)) static void prepare(void) {
     signal(SIGUSR1, on_signal);
     signal(SIGUSR2, on_signal);
     signal(SIGWINCH, on_signal);
+    signal(SIGURG, on_signal);
 }
 
 static bool is_table(int descriptor) {
@@ -71,6 +76,13 @@ ssize_t pread64(int descriptor, void *buffer, size_t count, off64_t offset) {
         sleep(2);
     }
     return syscall(SYS_pread64, descriptor, buffer, count, offset);
+}
+
+int fdatasync(int descriptor) {
+    while (syncs_hang) {
+        usleep(10000);
+    }
+    return syscall(SYS_fdatasync, descriptor);
 }
 
 static bool is_within_function(void) {
