@@ -45,7 +45,7 @@
  */
 
 /** What the router says about itself. The console fills it before it shows a view. */
-export const about = { keys: false, version: "", controls: false, in_memory: false };
+export const about = { keys: false, version: "", controls: false, in_memory: false, backup_store: false };
 
 /** An error of the router, or the lack of an answer. */
 export class Failure extends Error {
@@ -141,11 +141,12 @@ export async function request(path, options) {
 /**
  * @param {string} command
  * @param {object} [body]
+ * @param {RequestInit} [options]
  * @returns {Promise<any>}
  */
-export async function call(command, body = {}) {
+export async function call(command, body = {}, options = {}) {
   const headers = { "x-minidynamo-console": "1", ...key };
-  return JSON.parse(await request(`api/${command}`, { method: "POST", headers, body: JSON.stringify(body) }));
+  return JSON.parse(await request(`api/${command}`, { method: "POST", headers, body: JSON.stringify(body), ...options }));
 }
 
 /**

@@ -31,47 +31,76 @@ export function form(content, buttons, action) {
 }
 
 /**
- * Opens a form in a dialog, which closes once the action has succeeded.
- * @param {{title: string, submit: string, destroys?: boolean, onlyReads?: boolean}} options
- * @param {Child[]} content
- * @param {() => Promise<unknown>} action
+ * @param {string} title
+ * @param {(dialog: HTMLDialogElement) => HTMLElement} content
  */
-export function ask({ title, submit, destroys, onlyReads }, content, action) {
+function open(title, content) {
   const dialog = h("dialog", { "aria-label": title }, h("h2", {}, title));
-  dialog.onclose = () => dialog.remove();
-  const cancel = button("Cancel", () => dialog.close());
-  // A change that has begun can't be cancelled. The handler returns nothing, because false would also keep the dialog open.
-  dialog.oncancel = (event) => {
-    if (cancel.disabled) event.preventDefault();
-  };
-  const run = async () => {
-    cancel.disabled = !onlyReads;
-    try {
-      await action();
-      dialog.close();
-    } catch (error) {
-      if (!dialog.open && error instanceof Error) toast(error.message);
-      throw error;
-    } finally {
-      cancel.disabled = false;
-    }
-  };
-  dialog.append(form(content, [cancel, h("button", { class: destroys ? "danger" : "primary" }, submit)], run));
+  dialog.addEventListener("close", () => dialog.remove());
+  dialog.append(content(dialog));
   document.body.append(dialog);
   dialog.showModal();
   return dialog;
 }
 
 /**
+ * Opens a dialog that only informs.
+ * @param {string} title
+ * @param {Child[]} content
+ */
+export function tell(title, content) {
+  return open(title, (dialog) => h("div", { class: "stack" }, ...content, h("div", { class: "actions" }, button("Close", () => dialog.close()))));
+}
+
+/**
+ * Opens a form in a dialog, which closes once the action has succeeded.
+ * @param {{title: string, submit: string, destroys?: boolean, onlyReads?: boolean, stops?: boolean}} options With `stops`, the user can stop a running action.
+ * @param {Child[]} content
+ * @param {(stop: AbortSignal) => Promise<unknown>} action
+ */
+export function ask({ title, submit, destroys, onlyReads, stops }, content, action) {
+  return open(title, (dialog) => {
+    /** @type {AbortController | undefined} */
+    let running;
+    const stop = () => running?.abort(new Error("Stopped."));
+    const cancel = button("Cancel", () => (running && stops ? stop() : dialog.close()));
+    dialog.onclose = stop;
+    // A change that has begun can't be cancelled. The handler returns nothing, because false would also keep the dialog open.
+    dialog.oncancel = (event) => {
+      if (running && !onlyReads) event.preventDefault();
+      if (stops) stop();
+    };
+    const run = async () => {
+      running = new AbortController();
+      cancel.disabled = !onlyReads && !stops;
+      if (stops) cancel.textContent = "Stop";
+      try {
+        await action(running.signal);
+        dialog.close();
+      } catch (error) {
+        if (!dialog.open && error instanceof Error) toast(error.message);
+        throw error;
+      } finally {
+        running = undefined;
+        cancel.disabled = false;
+        if (stops) cancel.textContent = "Close";
+      }
+    };
+    dialog.classList.toggle("stops", Boolean(stops));
+    return form(content, [cancel, h("button", { class: destroys ? "danger" : "primary" }, submit)], run);
+  });
+}
+
+/**
  * Asks for the name of what an action deletes.
  * @param {string} kind Such as "table".
  * @param {string} name
- * @param {string} warning
+ * @param {Child[]} warning
  * @param {() => Promise<unknown>} action
  */
 export function askToDelete(kind, name, warning, action) {
   const typed = input({ required: true });
-  const content = [h("p", {}, warning), field(`Type ${name} to confirm`, typed)];
+  const content = [...warning, field(`Type ${name} to confirm`, typed)];
   ask({ title: `Delete ${kind} ${name}?`, submit: `Delete ${kind}`, destroys: true }, content, async () => {
     if (typed.value !== name) throw new Error(`That is not the ${kind}'s name. Nothing was deleted.`);
     await action();

@@ -136,6 +136,16 @@ export function field(label, control) {
 }
 
 /**
+ * A check box with its label.
+ * @param {Child} label
+ * @param {Attributes} [attributes]
+ */
+export function checkbox(label, attributes = {}) {
+  const box = input({ type: "checkbox", ...attributes });
+  return { box, element: h("label", { class: "option" }, box, label) };
+}
+
+/**
  * @param {string} title
  * @param {Child} actions
  * @param {...Child} content

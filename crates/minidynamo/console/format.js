@@ -28,6 +28,15 @@ export function count(value, noun) {
 }
 
 /**
+ * An error or a message of the router, as a sentence that another one can follow.
+ * @param {unknown} error
+ */
+export function sentence(error) {
+  const text = error instanceof Error ? error.message : String(error);
+  return `${text.charAt(0).toUpperCase()}${text.slice(1)}${text.endsWith(".") ? "" : "."}`;
+}
+
+/**
  * Leaves out a kind of which there are none.
  * @param {number} read
  * @param {number} write

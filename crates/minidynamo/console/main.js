@@ -8,6 +8,7 @@ import { itemView } from "./items/editor.js";
 import { Page } from "./page.js";
 import { backupsView } from "./views/backups.js";
 import { callsView } from "./views/calls.js";
+import { changesView } from "./views/changes.js";
 import { itemsView } from "./views/items.js";
 import { loginView } from "./views/login.js";
 import { overview } from "./views/overview.js";
@@ -28,6 +29,7 @@ const VIEWS = [
   [/^\/tables\/([\w.-]+)\/items$/, itemsView],
   [/^\/tables\/([\w.-]+)\/item$/, itemView],
   [/^\/tables\/([\w.-]+)\/similar$/, similarView],
+  [/^\/tables\/([\w.-]+)\/changes$/, changesView],
   [/^\/tables\/([\w.-]+)\/stream$/, streamView],
   [/^\/partiql$/, partiqlView],
   [/^\/backups$/, backupsView],
@@ -59,7 +61,7 @@ async function route() {
   if (!may("operator") && /^#?\/?(\?|$)/.test(location.hash)) history.replaceState(null, "", "#/tables");
   const [, path, query] = /^#?([^?]*)\??(.*)$/s.exec(location.hash) ?? [];
   const isLocked = about.keys && !isSignedIn();
-  page.isOpen = false;
+  page.close();
   const current = (page = new Page(new URLSearchParams(query)));
   for (const dialog of document.querySelectorAll("dialog")) dialog.close();
   find("#sections").hidden = isLocked;
@@ -97,6 +99,8 @@ function confirmLeaving(proceed) {
 }
 
 function leave() {
+  // The view may need the key to end its work in the cluster.
+  page.close();
   signOut();
   // The history of statements may contain data.
   sessionStorage.clear();
@@ -118,7 +122,7 @@ find("#sign-out").onclick = () =>
     location.replace(location.pathname);
   });
 addEventListener("beforeunload", (event) => {
-  if (page.hasEdits()) event.preventDefault();
+  if (page.hasEdits() || document.querySelector('.stops [aria-busy="true"]')) event.preventDefault();
 });
 try {
   Object.assign(about, JSON.parse(await request("about.json")));

@@ -1,6 +1,6 @@
 // What all views share: their addresses, their heading, and polling that ends with them.
 
-import { hasReason } from "./api.js";
+import { hasReason, may } from "./api.js";
 import { failed, h, patch } from "./dom.js";
 
 /**
@@ -26,7 +26,9 @@ export function go(hash) {
 /** One visit of a view. */
 export class Page {
   root = h("div", { class: "page" });
-  isOpen = true;
+  #closing = new AbortController();
+  /** Tells that the user has left the view. */
+  closed = this.#closing.signal;
   hash = location.hash;
   /** Whether leaving would lose what the user has typed. */
   hasEdits = () => false;
@@ -34,6 +36,14 @@ export class Page {
   /** @param {URLSearchParams} parameters */
   constructor(parameters) {
     this.parameters = parameters;
+  }
+
+  get isOpen() {
+    return !this.closed.aborted;
+  }
+
+  close() {
+    this.#closing.abort();
   }
 
   /**
@@ -49,14 +59,14 @@ export class Page {
   /**
    * Adds the heading and the tabs of a table's views.
    * @param {string} table
-   * @param {"Details" | "Items" | "Stream"} current
+   * @param {"Details" | "Items" | "Changes" | "Stream"} current
    * @param {...import("./dom.js").Child} actions
    */
   tableTitle(table, current, ...actions) {
     const tab = (/** @type {string} */ text, /** @type {string[]} */ ...path) =>
       h("a", { href: address(["tables", table, ...path]), "aria-current": text === current && "page" }, text);
     this.title(table, ...actions);
-    this.root.append(h("nav", { class: "tabs", "aria-label": "Table" }, tab("Details"), tab("Items", "items"), tab("Stream", "stream")));
+    this.root.append(h("nav", { class: "tabs", "aria-label": "Table" }, tab("Details"), tab("Items", "items"), may("operator") && tab("Changes", "changes"), tab("Stream", "stream")));
   }
 
   /**

@@ -71,6 +71,7 @@ pub(crate) fn routes(
         "version": env!("CARGO_PKG_VERSION"),
         "controls": router.has_controls(),
         "in_memory": is_in_memory,
+        "backup_store": router.has_backup_store(),
     })
     .to_string();
     files::routes()

@@ -1,9 +1,10 @@
-// Creates, edits and deletes one item, in a form or as JSON.
+// Creates, duplicates, edits and deletes one item, in a form or as JSON.
 
 import { describeTable, expiryAttribute, may } from "../api.js";
 import { ask, form, toast } from "../dialogs.js";
 import { button, empty, failed, h, input, loading, removeRow, select, show, textarea } from "../dom.js";
 import { address, go } from "../page.js";
+import { wayBackNotice } from "../tables/recovery.js";
 import { vectorOf } from "../tables/vectors.js";
 import { switcher } from "./grid.js";
 import { createItem, deleteItem, getItem, keyOf, keysOf, updateItem } from "./requests.js";
@@ -143,11 +144,14 @@ export async function itemView(page, name) {
   const [table, expiry] = await Promise.all([describeTable(name), expiryAttribute(name).catch(() => "")]);
   const [key, keys] = [page.parameters.get("key"), keysOf(table)];
   if (key === null && !may("write")) return show(content, empty("Your key may only read", h("a", { href: list }, "Back to the items")));
-  const old = key === null ? undefined : await getItem(table, parseItem(key));
-  if (key !== null && !old) return show(content, empty("There is no such item", "It may have been deleted. ", h("a", { href: list }, "Back to the items")));
+  // A duplicate is a new item that begins with the attributes of a stored one.
+  const storedKey = key ?? page.parameters.get("like");
+  const stored = storedKey === null ? undefined : await getItem(table, parseItem(storedKey));
+  const old = key === null ? undefined : stored;
+  if (storedKey !== null && !stored) return show(content, empty("There is no such item", "It may have been deleted. ", h("a", { href: list }, "Back to the items")));
 
   const blank = Object.fromEntries(keys.map((it) => [it.name, { [it.type]: it.type === "N" ? "0" : "" }]));
-  const { elements, read, hasEdits } = editor(old ?? blank, { keys: keys.map((it) => it.name), expiry, isNew: !old });
+  const { elements, read, hasEdits } = editor(stored ?? blank, { keys: keys.map((it) => it.name), expiry, isNew: !old });
   page.hasEdits = hasEdits;
   const done = (/** @type {string} */ text) => {
     page.hasEdits = () => false;
@@ -155,8 +159,8 @@ export async function itemView(page, name) {
     if (page.isOpen) go(list);
   };
   const remove = (/** @type {Item} */ item) => {
-    const question = h("p", {}, "Its key is ", h("code", {}, preview({ M: keyOf(table, item) })), ". This can't be undone.");
-    ask({ title: "Delete this item?", submit: "Delete item", destroys: true }, [question], async () => {
+    const question = h("p", {}, "Its key is ", h("code", {}, preview({ M: keyOf(table, item) })), ".");
+    ask({ title: "Delete this item?", submit: "Delete item", destroys: true }, [question, wayBackNotice(name, "items")], async () => {
       await deleteItem(table, item);
       done("Deleted the item.");
     });
@@ -165,6 +169,7 @@ export async function itemView(page, name) {
   const buttons = [
     old && may("write") && button("Delete", () => remove(old), { class: "destroys apart" }),
     hasVector && button("Find similar items", () => go(address(["tables", name, "similar"], { key: key ?? "" }))),
+    old && may("write") && button("Duplicate", () => go(address(["tables", name, "item"], { like: key ?? "" }))),
     old && button("Reload", () => go(location.hash)),
     button(may("write") ? "Cancel" : "Back", () => go(list)),
     may("write") && h("button", { class: "primary" }, "Save"),
@@ -173,5 +178,6 @@ export async function itemView(page, name) {
     await (old ? updateItem(table, old, read()) : createItem(table, read()));
     done("Saved the item.");
   };
-  return show(content, form(elements, buttons, save));
+  const hint = stored && !old && h("p", { class: "notice first" }, "This is a duplicate. Give it a key of its own. Saving never overwrites an existing item.");
+  return show(content, hint, form(elements, buttons, save));
 }

@@ -5,6 +5,7 @@ import { copy } from "../clipboard.js";
 import { ask, toast } from "../dialogs.js";
 import { button, failed, h, input, patch, show } from "../dom.js";
 import { count, number } from "../format.js";
+import { wayBackNotice } from "../tables/recovery.js";
 import { toCells, toJson } from "./download.js";
 import { deleteShown, keyNames, keyOf } from "./requests.js";
 import { attribute, preview } from "./values.js";
@@ -151,8 +152,8 @@ export class Selection {
     const lacking = keyNames(table).filter((name) => !isWhole(name) || items.some((item) => !attribute(item, name)));
     if (lacking.length > 0) throw new Error(`These rows don't name their items. To delete them, also select ${lacking.map((name) => `"${name}"`).join(" and ")} in the statement.`);
     const [what, progress] = [count(items.length, "item"), h("div", { class: "hint" })];
-    const warning = h("p", {}, `This deletes whole items from the table ${table.TableName}, also attributes that don't show here. It can't be undone.`);
-    ask({ title: `Delete ${what}?`, submit: `Delete ${what}`, destroys: true }, [warning, keyList(table, items), progress], async () => {
+    const warning = h("p", {}, `This deletes whole items from the table ${table.TableName}, also attributes that don't show here.`);
+    ask({ title: `Delete ${what}?`, submit: `Delete ${what}`, destroys: true }, [warning, keyList(table, items), wayBackNotice(table.TableName, "items"), progress], async () => {
       const left = await deleteAll(stored, items, progress);
       this.#deleted(items.filter((item) => !left.has(item)));
       if (left.size === 0) return toast(`Deleted ${what}.`);

@@ -1,6 +1,6 @@
 // Lists, creates, restores and deletes backups.
 
-import { dynamodb, may } from "../api.js";
+import { about, dynamodb, may } from "../api.js";
 import { ask, askToDelete, toast } from "../dialogs.js";
 import { badge, button, dataTable, empty, field, h, loading, patch, select } from "../dom.js";
 import { age, bytes, moment } from "../format.js";
@@ -9,14 +9,16 @@ import { nameInput } from "./forms.js";
 
 /**
  * @typedef {{BackupArn: string, BackupName: string, TableName: string, TableId: string, BackupStatus: string,
- *   BackupCreationDateTime: number, BackupSizeBytes?: number}} Backup
+ *   BackupCreationDateTime: number, BackupSizeBytes?: number, ClusterId: string, ArchivePath: string, EndReason?: string,
+ *   FailureMessage?: string} & import("./recovery.js").Times} Backup
  */
 
 const PAGE = 50;
+export const RESTORE_HINT = "A restore creates a new table. It has no stream, time to live, tags or point-in-time recovery.";
 
 /**
- * The backups on demand, the newest first.
- * @param {{TableName?: string, Newest?: number, NewestPerTable?: number}} wanted
+ * The backups on demand, or with the type `SYSTEM` the histories that no table of this cluster writes. The newest come first.
+ * @param {{TableName?: string, BackupType?: "SYSTEM", Newest?: number, NewestPerTable?: number}} wanted
  */
 export async function listBackups(wanted) {
   /** @type {Backup[]} */
@@ -32,12 +34,24 @@ export async function listBackups(wanted) {
 }
 
 /**
+ * A name with the present time.
+ * @param {string} prefix
+ */
+export function backupName(prefix) {
+  return `${prefix}-${new Date().toISOString().slice(0, 19).replace(/[T:]/g, "-")}`;
+}
+
+export function mayBackUp() {
+  return about.backup_store && may("admin");
+}
+
+/**
  * @param {string[]} tables The choice.
  * @param {() => void} changed
  */
 export function createBackup(tables, changed) {
   const table = select(tables.map((name) => [name, name]), null, { required: true });
-  const name = nameInput(`backup-${new Date().toISOString().slice(0, 16).replace(/[T:]/g, "-")}`);
+  const name = nameInput(backupName("backup"));
   const hint = h("p", { class: "hint" }, "The backup has the table as of one moment. The table serves meanwhile.");
   ask({ title: "Create a backup", submit: "Create" }, [field("Table", table), field("Name", name), hint], async () => {
     await dynamodb("CreateBackup", { TableName: table.value, BackupName: name.value });
@@ -49,7 +63,7 @@ export function createBackup(tables, changed) {
 /** @param {Backup} backup */
 function restore({ BackupArn, BackupName, TableName }) {
   const name = nameInput(`${TableName}-restored`);
-  const hint = h("p", { class: "hint" }, "A restore creates a new table. It has no stream, time to live or tags.");
+  const hint = h("p", { class: "hint" }, RESTORE_HINT);
   ask({ title: `Restore ${BackupName}`, submit: "Restore" }, [field("Name of the new table", name), hint], async () => {
     await dynamodb("RestoreTableFromBackup", { BackupArn, TargetTableName: name.value });
     toast(`Began to restore ${name.value}.`);
@@ -64,7 +78,7 @@ function restore({ BackupArn, BackupName, TableName }) {
 function row(backup, changed) {
   const { BackupArn, BackupName: name, BackupStatus: status, BackupCreationDateTime: time } = backup;
   const remove = () =>
-    askToDelete("backup", name, `This backup of ${backup.TableName}, from ${moment(time)}, can't be restored afterwards.`, async () => {
+    askToDelete("backup", name, [h("p", {}, `This backup of ${backup.TableName}, from ${moment(time)}, can't be restored afterwards.`)], async () => {
       await dynamodb("DeleteBackup", { BackupArn });
       toast(`Deleted the backup ${name}.`);
       changed();
@@ -93,6 +107,7 @@ function row(backup, changed) {
 export function backupList(page, table) {
   const [errors, list] = [h("div"), h("div", { class: "stack live" }, loading("the backups"))];
   const columns = ["Name", "Table", "State", "Created", { number: "Size" }, ...(may("admin") ? [{ number: "Actions" }] : [])];
+  const advice = about.backup_store ? may("admin") && "Create one, and restore it once to see that it works." : "This router has no backup store. Start all routers with --backup-store.";
   let most = PAGE;
   const refresh = page.poll(errors, async () => {
     // The router also counts the backups whose deletion is under way.
@@ -105,7 +120,7 @@ export function backupList(page, table) {
       list,
       backups.length > 0
         ? dataTable("Backups", columns, backups.slice(0, most).map((backup) => row(backup, refresh)))
-        : empty("No backups yet", may("admin") && "Create one, and restore it once to see that it works."),
+        : empty("No backups yet", advice),
       backups.length > most && button("Show older ones", showMore),
     );
     return backups.some((backup) => backup.BackupStatus === "CREATING") ? 1000 : 60_000;

@@ -4,6 +4,7 @@ import { describeTable, dynamodb } from "../api.js";
 import { ask, askToDelete, toast } from "../dialogs.js";
 import { button, field, h, input, select } from "../dom.js";
 import { address, go } from "../page.js";
+import { wayBackNotice } from "./recovery.js";
 import { DISTANCES } from "./vectors.js";
 
 /** @type {[string, string][]} */
@@ -60,7 +61,8 @@ export function createTable() {
 
 /** @param {string} name */
 export function deleteTable(name) {
-  askToDelete("table", name, "This deletes all of its items and indexes. Its backups stay.", async () => {
+  const warning = [h("p", {}, "This deletes all of its items and indexes. Its backups stay."), wayBackNotice(name, "table")];
+  askToDelete("table", name, warning, async () => {
     await dynamodb("DeleteTable", { TableName: name });
     toast(`Deleted the table ${name}.`);
     go(address(["tables"]));

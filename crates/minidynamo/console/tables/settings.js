@@ -1,10 +1,14 @@
-// Turns a table's stream, time to live and deletion protection on and off.
+// Turns a table's stream, time to live, deletion protection and point-in-time recovery on and off.
 
 import { dynamodb } from "../api.js";
 import { ask, toast } from "../dialogs.js";
 import { field, h, input, select } from "../dom.js";
+import { count } from "../format.js";
+import { wayBackNotice } from "./recovery.js";
 
 /** @typedef {import("../api.js").Table} Table */
+
+const MOST_RECOVERY_DAYS = 35;
 
 /**
  * What a stream's records can contain.
@@ -54,9 +58,9 @@ export function changeStream({ TableName, StreamSpecification }, changed) {
 export function changeExpiry({ TableName }, current, changed) {
   const on = current === "";
   const name = input({ required: true, maxlength: 255, placeholder: "such as expires" });
-  const warning = "The table deletes items in which this time has passed, also existing ones. That can't be undone.";
+  const warning = "The table deletes items in which this time has passed, also existing ones.";
   const content = on
-    ? [field("Attribute with the expiry, in seconds since 1970", name), h("p", { class: "notice warning" }, warning)]
+    ? [field("Attribute with the expiry, in seconds since 1970", name), h("p", {}, warning), wayBackNotice(TableName, "expiry")]
     : [h("p", {}, "Items will stay after the time in ", h("code", {}, current), ".")];
   const request = () => dynamodb("UpdateTimeToLive", { TableName, TimeToLiveSpecification: { Enabled: on, AttributeName: current || name.value } });
   askToTurn({ setting: "the time to live", on, destroys: on }, content, request, changed);
@@ -71,4 +75,38 @@ export function changeProtection({ TableName, DeletionProtectionEnabled }, chang
   const effect = on ? "Nobody can delete the table while this is on. Items can still be deleted." : "Every admin of the table can then delete it.";
   const request = () => dynamodb("UpdateTable", { TableName, DeletionProtectionEnabled: on });
   askToTurn({ setting: "deletion protection", on, destroys: !on }, [h("p", {}, effect)], request, changed);
+}
+
+/**
+ * Turns point-in-time recovery on, or changes its period.
+ * @param {string} table
+ * @param {number} current The days, or 0 if it is off.
+ * @param {() => void} changed
+ */
+export function changeRecovery(table, current, changed) {
+  const days = input({ type: "number", required: true, min: 1, max: MOST_RECOVERY_DAYS, value: current || MOST_RECOVERY_DAYS });
+  const period = field(`Days to keep, from 1 to ${MOST_RECOVERY_DAYS}`, days);
+  const request = () =>
+    dynamodb("UpdateContinuousBackups", { TableName: table, PointInTimeRecoverySpecification: { PointInTimeRecoveryEnabled: true, RecoveryPeriodInDays: days.valueAsNumber } });
+  if (current === 0) {
+    const effect = h("p", {}, "The table keeps a history in the backup store. You can then restore any moment from now on, and undo bad writes.");
+    return askToTurn({ setting: "point-in-time recovery", on: true, destroys: false }, [effect, period], request, changed);
+  }
+  const warning = h("p", { class: "notice warning" }, "With fewer days, the history loses its older times. More days don't bring lost times back.");
+  ask({ title: "Change the recovery period", submit: "Save" }, [period, warning], async () => {
+    await request();
+    toast(`The history keeps ${count(days.valueAsNumber, "day")}.`);
+    changed();
+  });
+}
+
+/**
+ * @param {string} table
+ * @param {number} days
+ * @param {() => void} changed
+ */
+export function turnOffRecovery(table, days, changed) {
+  const effect = `You can't restore or undo later writes. The history so far stays for ${count(days, "day")}. Turning it on again begins a new history.`;
+  const request = () => dynamodb("UpdateContinuousBackups", { TableName: table, PointInTimeRecoverySpecification: { PointInTimeRecoveryEnabled: false } });
+  askToTurn({ setting: "point-in-time recovery", on: false, destroys: true }, [h("p", {}, effect)], request, changed);
 }

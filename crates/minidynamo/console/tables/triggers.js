@@ -1,7 +1,8 @@
-// Shows triggers with their state, lag and last error.
+// Shows triggers with their state, lag and last error, and disables and enables them.
 
 import { dynamodb } from "../api.js";
-import { badge, h, loading, patch } from "../dom.js";
+import { ask, toast } from "../dialogs.js";
+import { badge, button, h, loading, patch } from "../dom.js";
 import { count, duration, number } from "../format.js";
 import { address } from "../page.js";
 
@@ -9,9 +10,28 @@ import { address } from "../page.js";
 
 /**
  * @param {Trigger} trigger
- * @param {boolean} namesTable
+ * @param {() => void} changed
  */
-function row(trigger, namesTable) {
+function switchButton({ uuid, enabled, function: name }, changed) {
+  const verb = enabled ? "Disable" : "Enable";
+  const effect = enabled
+    ? "The function gets no further records. The trigger keeps its position, but misses records that leave the stream meanwhile, after 24 hours at most."
+    : "The trigger goes on from its position. So the function also gets the records that have waited in the stream.";
+  const askToSwitch = () =>
+    ask({ title: `${verb} the trigger for ${name}?`, submit: verb, destroys: enabled }, [h("p", {}, effect)], async () => {
+      await dynamodb("UpdateEventSourceMapping", { UUID: uuid, Enabled: !enabled });
+      toast(`${verb}d the trigger for ${name}.`);
+      changed();
+    });
+  return button(verb, askToSwitch, { class: "small", "aria-label": `${verb} the trigger for ${name}` });
+}
+
+/**
+ * @param {Trigger} trigger
+ * @param {boolean} namesTable
+ * @param {() => void} [changed]
+ */
+function row(trigger, namesTable, changed) {
   const { table, enabled, failing, lag_millis: lag, last_error: error, dropped_batches: dropped, gaps = 0 } = trigger;
   const fact = (/** @type {string} */ name, /** @type {import("../dom.js").Child} */ value) => h("div", {}, h("dt", {}, name), h("dd", {}, value));
   const origin = namesTable && h("small", {}, " on ", h("a", { href: address(["tables", table, "stream"]) }, table));
@@ -26,6 +46,7 @@ function row(trigger, namesTable) {
       fact("Lag", lag === undefined ? "not known" : duration(lag / 1000)),
       fact("Dropped batches", dropped === undefined ? "not known" : number(dropped)),
     ),
+    changed && switchButton(trigger, changed),
     error && h("p", { class: enabled && failing ? "notice bad" : "hint" }, "Last error: ", h("code", {}, error)),
     gaps > 0 && h("p", { class: "notice warning" }, `It has missed records: ${count(gaps, "gap")} in its stream.`),
   );
@@ -35,10 +56,11 @@ function row(trigger, namesTable) {
  * The failing ones come first.
  * @param {Trigger[]} triggers
  * @param {boolean} namesTables
+ * @param {() => void} [changed] With it, the user can disable and enable them.
  */
-export function triggerList(triggers, namesTables) {
+export function triggerList(triggers, namesTables, changed) {
   const sorted = triggers.toSorted((a, b) => Number(b.enabled && b.failing) - Number(a.enabled && a.failing));
-  return h("ul", { class: "triggers", "aria-label": "Triggers" }, sorted.map((trigger) => row(trigger, namesTables)));
+  return h("ul", { class: "triggers", "aria-label": "Triggers" }, sorted.map((trigger) => row(trigger, namesTables, changed)));
 }
 
 /**
@@ -74,10 +96,10 @@ async function listTriggers(table) {
  */
 export function triggersOfTable(page, table) {
   const [errors, list] = [h("div"), h("div", { class: "live" }, loading("the triggers"))];
-  page.poll(errors, async () => {
+  const refresh = page.poll(errors, async () => {
     const triggers = await listTriggers(table);
     const none = h("p", { class: "hint" }, "None. ", h("code", {}, `minidynamo trigger create ${table} FUNCTION`), " sends the stream to a function.");
-    patch(list, triggers.length > 0 ? triggerList(triggers, false) : none);
+    patch(list, triggers.length > 0 ? triggerList(triggers, false, refresh) : none);
     return triggers.length > 0 ? 3000 : 10_000;
   });
   return h("div", { class: "stack" }, errors, list);

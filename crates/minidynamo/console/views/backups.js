@@ -1,8 +1,9 @@
-// The backups of all tables, also of deleted ones.
+// The histories and backups of all tables, also of deleted ones.
 
 import { call, listTables, may } from "../api.js";
-import { button, failed, h, patch, show } from "../dom.js";
-import { backupList, createBackup } from "../tables/backups.js";
+import { button, card, failed, h, patch, show } from "../dom.js";
+import { backupList, createBackup, mayBackUp } from "../tables/backups.js";
+import { historyList } from "../tables/histories.js";
 
 /** @param {import("../api.js").Status["backup_encryption"]} encryption */
 function describeEncryption(encryption) {
@@ -48,7 +49,7 @@ export function backupsView(page) {
       show(errors, failed(error));
     }
   };
-  page.title("Backups", may("admin") && button("Create backup", create, { class: "primary" }));
+  page.title("Backups", mayBackUp() && button("Create backup", create, { class: "primary" }));
   if (may("operator")) page.root.append(encryptionLine(page));
-  page.root.append(errors, h("div", { class: "card" }, list.element));
+  page.root.append(errors, card("Histories", null, historyList(page).element), card("Backups", null, list.element));
 }

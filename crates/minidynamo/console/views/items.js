@@ -4,7 +4,8 @@ import { describeTable, expiryAttribute, indexesOf, may } from "../api.js";
 import { areIndexesHeld, heldNotice } from "../controls.js";
 import { form, toast } from "../dialogs.js";
 import { button, empty, field, h, input, loading, removeRow, select, show } from "../dom.js";
-import { count, number } from "../format.js";
+import { count, number, sentence } from "../format.js";
+import { importFile } from "../import/dialog.js";
 import { showCode } from "../items/code.js";
 import { FILTER_TYPES, attributeRow, comparison, conditionsOf, conditionsText, filledIn } from "../items/conditions.js";
 import { lastLists } from "../items/editor.js";
@@ -13,6 +14,7 @@ import { keyNames, keyOf, keysOf } from "../items/requests.js";
 import { OPERATORS, callOf, readOn, sourceOf } from "../items/search.js";
 import { TYPES, parseItem } from "../items/values.js";
 import { address, go } from "../page.js";
+import { emptyTable } from "../tables/emptying.js";
 
 /** @typedef {import("../items/search.js").Condition} Condition */
 /** @typedef {import("../items/search.js").Search & {after: string, size: number, page: number, from: number}} Search `from` is the position of the page's first item, or 0 if that is not known. */
@@ -122,9 +124,28 @@ function searchForm(table, search) {
  * @param {import("../page.js").Page} page
  * @param {string} name
  */
+function writeActions(page, name) {
+  const reload = () => page.isOpen && go(page.hash);
+  // The dialogs need the table's present size and indexes.
+  const opener = (/** @type {(table: import("../api.js").Table, changed: () => void) => unknown} */ open) => () =>
+    describeTable(name).then(
+      (table) => page.isOpen && !document.querySelector("dialog") && open(table, reload),
+      (error) => toast(sentence(error)),
+    );
+  return [
+    button("Empty table", opener(emptyTable), { class: "destroys" }),
+    button("Import file", opener(importFile)),
+    button("Create item", () => go(address(["tables", name, "item"])), { class: "primary" }),
+  ];
+}
+
+/**
+ * @param {import("../page.js").Page} page
+ * @param {string} name
+ */
 export async function itemsView(page, name) {
   const results = h("div", { class: "card" }, loading("the items"));
-  page.tableTitle(name, "Items", may("write") && button("Create item", () => go(address(["tables", name, "item"])), { class: "primary" }));
+  page.tableTitle(name, "Items", may("write") && writeActions(page, name));
   page.root.append(results);
   const search = searchOf(page.parameters);
   const here = addressOf(name, search);
@@ -195,5 +216,5 @@ function nothing(search, read, next, isHeld) {
   if (search.after) return empty("No more items", "This is the end.");
   if (isHeld) return empty("Nothing found in the held index", "The table may have newer items.");
   if (search.keys.length + search.filters.length > 0) return empty("No item matches", "Change the search. A filter's type must be that of the attribute.");
-  return empty("No items yet", may("write") && "Create one here, or load a file with minidynamo import.");
+  return empty("No items yet", may("write") && "Create one, or import a file.");
 }

@@ -92,7 +92,7 @@ export function streamView(page, name) {
   }
 
   page.tableTitle(name, "Stream");
-  const cards = [may("admin") && card("Triggers", null, triggersOfTable(page, name)), card("Changes", controls, errors, notes, list)];
+  const cards = [may("admin") && card("Triggers", null, triggersOfTable(page, name)), card("Records", controls, errors, notes, list)];
   page.root.append(tableErrors, h("div", { class: "stack live" }, cards));
   const read = page.poll(errors, async () => {
     if (!reader || isPaused) return 500;

@@ -1,18 +1,20 @@
 // A table's definition, its shards, indexes and backups.
 
-import { allIndexesOf, call, describeTable, dynamodb, expiryAttribute, indexesOf, keyType, may } from "../api.js";
+import { about, allIndexesOf, call, describeTable, dynamodb, expiryAttribute, indexesOf, keyType, may } from "../api.js";
 import { areIndexesHeld } from "../controls.js";
 import { badge, button, card, dataTable, empty, h, loading, patch } from "../dom.js";
 import { bytes, capacityUnits, count, moment, number } from "../format.js";
 import { address } from "../page.js";
-import { backupList, createBackup } from "../tables/backups.js";
+import { backupList, createBackup, mayBackUp } from "../tables/backups.js";
 import { addIndex, addVectorIndex, deleteTable } from "../tables/forms.js";
+import { historyList } from "../tables/histories.js";
 import { ShardMap } from "../tables/map.js";
-import { STREAM_VIEWS, changeExpiry, changeProtection, changeStream } from "../tables/settings.js";
+import { readRecovery } from "../tables/recovery.js";
+import { STREAM_VIEWS, changeExpiry, changeProtection, changeRecovery, changeStream, turnOffRecovery } from "../tables/settings.js";
 import { DISTANCES, schemaOf } from "../tables/vectors.js";
 
 /** @typedef {import("../api.js").Table} Table */
-/** @typedef {Partial<Record<"expiry" | "recovery" | "tags", string | null>>} Settings Null is what the router could not tell. */
+/** @typedef {{expiry?: string | null, recoveryDays?: number | null, tags?: string | null}} Settings Null is what the router could not tell. */
 
 /**
  * @param {Table} table
@@ -61,17 +63,28 @@ function statusBadge(status, isHeld) {
  * @returns {Promise<Settings>}
  */
 async function settings({ TableName, TableArn }) {
-  const [expiry, recovery, tags] = await Promise.all([
-    expiryAttribute(TableName),
-    dynamodb("DescribeContinuousBackups", { TableName }).then((it) => {
-      const days = it.ContinuousBackupsDescription.PointInTimeRecoveryDescription?.RecoveryPeriodInDays;
-      return days ? `${days} days` : "off";
-    }),
+  const [expiry, recoveryDays, tags] = await Promise.all([
+    expiryAttribute(TableName).catch(() => null),
+    readRecovery(TableName).then((it) => it.days, () => null),
     dynamodb("ListTagsOfResource", { ResourceArn: TableArn }).then(
       (/** @type {{Tags: {Key: string, Value: string}[]}} */ it) => it.Tags.map((tag) => `${tag.Key} = ${tag.Value}`).join("\n") || "–",
+      () => null,
     ),
-  ].map((answer) => answer.catch(() => null)));
-  return { expiry, recovery, tags };
+  ]);
+  return { expiry, recoveryDays, tags };
+}
+
+/**
+ * @param {string} table
+ * @param {number} days 0 if it is off.
+ * @param {() => void} changed
+ */
+function recoverySetting(table, days, changed) {
+  return [
+    days > 0 ? `${count(days, "day")} ` : about.backup_store ? "off " : "off, no backup store",
+    mayBackUp() && button("Change", () => changeRecovery(table, days, changed), { class: "link", "aria-label": "Change point-in-time recovery" }),
+    days > 0 && may("admin") && button("Turn off", () => turnOffRecovery(table, days, changed), { class: "link", "aria-label": "Turn off point-in-time recovery" }),
+  ];
 }
 
 /**
@@ -79,7 +92,7 @@ async function settings({ TableName, TableArn }) {
  * @param {Settings} more
  * @param {() => void} changed
  */
-function definition(table, { expiry, recovery, tags }, changed) {
+function definition(table, { expiry, recoveryDays, tags }, changed) {
   const stream = table.StreamSpecification;
   const unknown = (/** @type {null | undefined} */ setting) => (setting === null ? "not known" : "…");
   /** @type {(text: string, what: string, change: () => void) => import("../dom.js").Child} */
@@ -96,7 +109,7 @@ function definition(table, { expiry, recovery, tags }, changed) {
     Stream: changeable(stream?.StreamEnabled ? STREAM_VIEWS[stream.StreamViewType] : "off", "the stream", () => changeStream(table, changed)),
     "Time to live": typeof expiry === "string" ? changeable(expiry || "off", "the time to live", () => changeExpiry(table, expiry, changed)) : unknown(expiry),
     "Deletion protection": changeable(table.DeletionProtectionEnabled ? "on" : "off", "deletion protection", () => changeProtection(table, changed)),
-    "Point-in-time restore": recovery ?? unknown(recovery),
+    "Point-in-time recovery": typeof recoveryDays === "number" ? recoverySetting(table.TableName, recoveryDays, changed) : unknown(recoveryDays),
     Tags: tags ?? unknown(tags),
   });
   const failure = table.RestoreSummary?.FailureMessage;
@@ -152,7 +165,11 @@ export function tableView(page, name) {
   const [errors, mapErrors] = [h("div"), h("div")];
   const [facts, indexList] = [h("div", { class: "stack" }, loading("the definition")), h("div", { class: "stack" })];
   const map = new ShardMap();
-  const backups = backupList(page, name);
+  const [backups, histories] = [backupList(page, name), historyList(page, name)];
+  const changed = () => {
+    refresh();
+    histories.refresh();
+  };
   let [shards, more] = [0, {}];
   page.tableTitle(name, "Details", may("admin") && button("Delete table", () => deleteTable(name), { class: "destroys" }));
   page.root.append(
@@ -163,16 +180,17 @@ export function tableView(page, name) {
       card("Definition", null, facts),
       card("Shards", map.controls, mapErrors, map.element),
       card("Indexes", may("admin") && [button("Add index", () => addIndex(name, refresh)), button("Add vector index", () => addVectorIndex(name, refresh))], indexList),
-      card("Backups", may("admin") && button("Create backup", () => createBackup([name], backups.refresh)), backups.element),
+      card("Histories", null, histories.element),
+      card("Backups", mayBackUp() && button("Create backup", () => createBackup([name], backups.refresh)), backups.element),
     ),
   );
   const refresh = page.poll(errors, async () => {
     const [table, areHeld] = await Promise.all([describeTable(name), areIndexesHeld()]);
-    patch(facts, definition(table, more, refresh));
+    patch(facts, definition(table, more, changed));
     const none = allIndexesOf(table).length === 0 && empty("No indexes", may("admin") && "Add one to query by other attributes, or to find similar items.");
     patch(indexList, none, indexes(table, areHeld), vectorIndexes(table, areHeld));
     more = await settings(table);
-    patch(facts, definition(table, more, refresh));
+    patch(facts, definition(table, more, changed));
     const isBusy = table.TableStatus !== "ACTIVE" || allIndexesOf(table).some((index) => (index.IndexStatus ?? "ACTIVE") !== "ACTIVE");
     return (isBusy ? 1000 : 5000) + 5 * shards;
   });

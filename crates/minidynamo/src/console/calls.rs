@@ -1,5 +1,6 @@
 //! What the page can ask for. A call has the name of a command, and answers like its `--output json`.
-//! `whoami` has no command, and the calls below `controls/` answer like those controls for tests.
+//! `whoami` and `backup-cluster` have no command, and the calls below `controls/` answer like those
+//! controls for tests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,6 +47,7 @@ pub(super) fn routes(router: InProcess) -> Router {
         .route("/status", post(status))
         .route("/top", post(top))
         .route("/list-tables", post(list_tables))
+        .route("/backup-cluster", post(backup_cluster))
         .route("/describe-table", post(describe_table))
         .route("/ok-to-stop", post(ok_to_stop))
         .route("/drain-node", post(drain_node))
@@ -129,6 +131,18 @@ async fn list_tables(Extension(channel): Caller) -> Answer {
             return Ok(document(json::tables(&all)));
         }
     }
+}
+
+/// The cluster's id in the backup store, by which the page tells its histories from those of others.
+async fn backup_cluster(Extension(channel): Caller) -> Answer {
+    // No name follows this one, so the page is empty.
+    let request = v1::ListTablesRequest {
+        after: "~".to_owned(),
+        limit: 1,
+    };
+    let page = TablesClient::new(channel).list_tables(request).await?;
+    let answer = serde_json::json!({"id": page.get_ref().backup_cluster_id});
+    Ok(document(answer.to_string()))
 }
 
 async fn describe_table(Extension(channel): Caller, body: Bytes) -> Answer {

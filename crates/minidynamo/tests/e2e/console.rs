@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
 
 use crate::backup_keys::create_key;
@@ -18,6 +18,11 @@ const KEYS: &str = r#"
 id = "operator"
 rights = "operator"
 secret = "the operator's long secret"
+
+[[key]]
+id = "writer"
+rights = "write"
+secret = "the writer's long secret"
 
 [[key]]
 id = "reader"
@@ -34,6 +39,22 @@ pub(crate) async fn console_address(process: &Process) -> String {
     .await
 }
 
+fn write_keys(path: &str) {
+    fs::write(path, KEYS).unwrap();
+    fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
+}
+
+/// Runs a script of the folder `console`, which must succeed.
+async fn browse(script: &str, arguments: &[String]) {
+    let own = crate_folder();
+    let mut node = Command::new("node");
+    node.arg(own.join("tests/e2e/console").join(script))
+        .args(arguments)
+        .env("NODE_PATH", own.join("../../target/programs/node_modules"));
+    let output = Output::of_scenario(node).await;
+    assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_browser_works_with_tables_and_items_and_sees_a_node_die() {
     let mut cluster = ClusterOptions::new(0, 0).prepare().await;
@@ -42,8 +63,7 @@ async fn a_browser_works_with_tables_and_items_and_sees_a_node_die() {
     }
     let path = |name: &str| cluster.directory.path().join(name).display().to_string();
     let (keys, audit, backups) = (path("keys.toml"), path("audit.log"), path("backups"));
-    fs::write(&keys, KEYS).unwrap();
-    fs::set_permissions(&keys, fs::Permissions::from_mode(0o600)).unwrap();
+    write_keys(&keys);
     fs::create_dir(&backups).unwrap();
     let backup_keys = path("backup.keys");
     create_key(&backup_keys).await;
@@ -59,23 +79,47 @@ async fn a_browser_works_with_tables_and_items_and_sees_a_node_die() {
     local.start().await;
     let local_console = console_address(&local).await;
 
-    let own = crate_folder();
     let victim = &cluster.nodes[0];
-    let mut node = Command::new("node");
-    node.arg(own.join("tests/e2e/console/browser.cjs"))
-        .arg(format!("http://{}", admin_address(&cluster.routers[0])))
-        .arg(victim.id().to_string())
-        .arg(format!("http://{local_console}"))
-        .arg(local.dynamodb_address())
-        .env("NODE_PATH", own.join("../../target/programs/node_modules"));
-    let output = Output::of_scenario(node).await;
-    assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
+    let arguments = [
+        format!("http://{}", admin_address(&cluster.routers[0])),
+        victim.id().to_string(),
+        format!("http://{local_console}"),
+        local.dynamodb_address().to_owned(),
+    ];
+    browse("browser.cjs", &arguments).await;
 
     let audit = fs::read_to_string(audit).unwrap();
     for words in [["operator", "CreateTable"], ["reader", "denied"]] {
         let has_all = |line: &str| words.iter().all(|word| line.contains(word));
         assert!(audit.lines().any(has_all), "{words:?}: {audit}");
     }
+}
+
+async fn do_tasks(dev: Process) {
+    // The function only has to exist. Nothing is written while its trigger is enabled.
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let function = format!("mail=http://{}/", listener.local_addr().unwrap());
+    let mut dev = dev
+        .with_variable("MINIDYNAMO_NODES", "1")
+        .with_variable("MINIDYNAMO_FUNCTION", &function);
+    dev.start().await;
+    let url = format!("http://{}", console_address(&dev).await);
+    browse("tasks.cjs", &[url]).await;
+    dev.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_browser_recovers_data_and_does_everyday_tasks_without_keys() {
+    let directory = Directory::of_this_test();
+    do_tasks(dev(&directory)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_browser_recovers_data_and_does_everyday_tasks_as_its_key_allows() {
+    let directory = Directory::of_this_test();
+    let keys = directory.path().join("keys.toml").display().to_string();
+    write_keys(&keys);
+    do_tasks(dev(&directory).with_variable("MINIDYNAMO_ACCESS_KEYS", &keys)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,17 +1,13 @@
 // Uses the console in Chromium. The arguments are its URL and the process id of a data node, which this kills.
 // Then follow the URLs of the console and of DynamoDB's port of a `local -inMemory --rough 7`.
 const assert = require("node:assert/strict");
-const { execFileSync } = require("node:child_process");
 const { once } = require("node:events");
 const http = require("node:http");
 const { json } = require("node:stream/consumers");
-const { chromium } = require("playwright-core");
 const moduleChecks = require("./modules.cjs");
+const { MARKUP, DIGITS, secretOf, click, press, follow, fill, see, open, signIn, signOut, run } = require("./user.cjs");
 
 const [url, victim, localUrl, localEndpoint] = process.argv.slice(2);
-const SECRETS = { operator: "the operator's long secret", reader: "the reader's long secret" };
-const MARKUP = "<img src=x onerror=alert(1)><b>bold</b>";
-const DIGITS = "12345678901234567890123456789012345678";
 const KEY = { id: { S: "ada" }, n: { N: DIGITS } };
 const ALL_TYPES = {
   ...KEY,
@@ -28,18 +24,11 @@ const ALL_TYPES = {
 };
 
 let page;
-const click = (name) => page.getByRole("button", { name, exact: true }).last().click();
-// For a button that moves while the cards above it load.
-const press = (name) => page.getByRole("button", { name, exact: true }).first().press("Enter");
-const follow = (name) => page.getByRole("link", { name, exact: true }).click();
-const fill = (label, text) => page.getByLabel(label, { exact: true }).fill(text);
-const see = (text) => page.getByText(text).first().waitFor();
-const open = (hash) => page.evaluate((hash) => void (location.hash = hash), hash);
 const openItem = (key) => open(`#/tables/people/item?key=${encodeURIComponent(JSON.stringify(key))}`);
 
 /** Calls the router as another user would meanwhile. */
 async function dynamodb(operation, request) {
-  const headers = { "x-minidynamo-console": "1", authorization: `Basic ${btoa(`operator:${SECRETS.operator}`)}` };
+  const headers = { "x-minidynamo-console": "1", authorization: `Basic ${btoa(`operator:${secretOf("operator")}`)}` };
   const body = JSON.stringify({ TableName: "people", ...request });
   const response = await fetch(`${url}/api/dynamodb/${operation}`, { method: "POST", headers, body });
   assert.ok(response.ok, await response.clone().text());
@@ -47,14 +36,6 @@ async function dynamodb(operation, request) {
 }
 
 const stored = async (Key) => (await dynamodb("GetItem", { Key, ConsistentRead: true })).Item;
-
-async function signIn(id, secret = SECRETS[id]) {
-  await fill("Key id", id);
-  await fill("Secret", secret);
-  await page.keyboard.press("Enter");
-}
-
-const signOut = () => Promise.all([page.waitForEvent("load"), click("Sign out")]);
 
 async function logsIn() {
   const stranger = await fetch(`${url}/api/list-tables`, { method: "POST", headers: { "x-minidynamo-console": "1" } });
@@ -385,7 +366,7 @@ async function offersAReaderOnlyReading() {
   await click("Run");
   await see("Your access key does not allow this");
   assert.deepEqual((await stored(KEY)).bool, { BOOL: false });
-  const headers = { "x-minidynamo-console": "1", authorization: `Basic ${btoa(`reader:${SECRETS.reader}`)}` };
+  const headers = { "x-minidynamo-console": "1", authorization: `Basic ${btoa(`reader:${secretOf("reader")}`)}` };
   assert.match(await (await fetch(`${url}/api/status`, { method: "POST", headers })).text(), /lacks the right `operator`/);
   await signOut();
   await signIn("operator");
@@ -444,7 +425,7 @@ async function keepsAForeignPageOut() {
     const request = { method: "POST", body: '{"TableName": "people"}', headers: { "x-minidynamo-console": "1", authorization: key } };
     const calls = [fetch(`${url}/about.json`), fetch(`${url}/api/dynamodb/DeleteTable`, request)];
     return (await Promise.allSettled(calls)).map((it) => it.status);
-  }, [url, `Basic ${btoa(`operator:${SECRETS.operator}`)}`]);
+  }, [url, `Basic ${btoa(`operator:${secretOf("operator")}`)}`]);
   assert.deepEqual(outcomes, ["rejected", "rejected"]);
   assert.equal((await dynamodb("DescribeTable", {})).Table.TableStatus, "ACTIVE");
   await foreign.close();
@@ -553,53 +534,31 @@ async function countsEachProvokedErrorOnce() {
   assert.deepEqual(Object.fromEntries([...counts].map((it) => it.slice(1))), expected);
 }
 
-async function main() {
-  const executablePath = execFileSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).trim();
-  const browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"] });
-  const mistakes = [];
-  try {
-    page = await (await browser.newContext({ permissions: ["clipboard-read", "clipboard-write"] })).newPage();
-    page.on("pageerror", (error) => mistakes.push(error.stack));
-    page.on("console", (message) => message.text().includes("Content Security") && mistakes.push(message.text()));
-    const steps = [
-      logsIn,
-      drainsANode,
-      createsATable,
-      seesAHotKey,
-      editsAnItem,
-      opensLargeItems,
-      pagesQueriesAndFilters,
-      runsAStatement,
-      restoresABackup,
-      findsItemsBeyondTheFirstPage,
-      findsSimilarItems,
-      changesSettingsAndWatchesTheStream,
-      seesAFailingTrigger,
-      checksModules,
-      copiesAndDeletesRows,
-      seesThatMoreColumnsFollow,
-      offersAReaderOnlyReading,
-      seesTheLoadFromBeforeThePageOpened,
-      keepsAForeignPageOut,
-      seesANodeDie,
-      pagesUnfoldsAndGroups,
-      debugsATest,
-      countsEachProvokedErrorOnce,
-    ];
-    for (const step of steps) {
-      console.log(`${Math.round(performance.now())} ms: ${step.name}`);
-      await step();
-      assert.deepEqual(mistakes, []);
-    }
-  } catch (error) {
-    console.log(mistakes, (await page?.locator("body").innerText())?.slice(0, 3000));
-    throw error;
-  } finally {
-    await browser.close();
-  }
-}
-
-main().catch((error) => {
-  console.error(error);
-  process.exit(1);
-});
+run(
+  [
+    logsIn,
+    drainsANode,
+    createsATable,
+    seesAHotKey,
+    editsAnItem,
+    opensLargeItems,
+    pagesQueriesAndFilters,
+    runsAStatement,
+    restoresABackup,
+    findsItemsBeyondTheFirstPage,
+    findsSimilarItems,
+    changesSettingsAndWatchesTheStream,
+    seesAFailingTrigger,
+    checksModules,
+    copiesAndDeletesRows,
+    seesThatMoreColumnsFollow,
+    offersAReaderOnlyReading,
+    seesTheLoadFromBeforeThePageOpened,
+    keepsAForeignPageOut,
+    seesANodeDie,
+    pagesUnfoldsAndGroups,
+    debugsATest,
+    countsEachProvokedErrorOnce,
+  ],
+  (opened) => (page = opened),
+);

@@ -1,5 +1,7 @@
 // Checks modules of the console without their views. Each check takes a page of the console.
 const assert = require("node:assert/strict");
+const { execFileSync } = require("node:child_process");
+const { gzipSync } = require("node:zlib");
 
 async function plainJsonLosesNothing(page, allTypes) {
   const items = [
@@ -90,4 +92,73 @@ async function storageFiguresTellNothingFromZero(page) {
   assert.deepEqual(shown, ["1 MiB/s, 4.5 ×, 1.5 ×, 75 %, 5/s, 1.25 ms, 2 KiB", "–, –, –, –, –, –, 0 B"]);
 }
 
-module.exports = { plainJsonLosesNothing, csvHasNoFormulas, streamsAreReadThroughSplitsWithinBounds, storageFiguresTellNothingFromZero };
+async function importedFilesAreReadExactlyOrRefused(page, allTypes) {
+  const [a, b] = [{ id: { S: "a" }, n: { N: "1" } }, { id: { S: "b" }, n: { N: "2" } }];
+  const lines = '{"id": "a", "n": 1}\r\n\r\n{"id": "b", "n": 2}';
+  const withValue = (json) => `{"id": "a", "n": 1, "v": ${json}}`;
+  // The names have 4 bytes, and the key's values 3.
+  const withSize = (bytes) => withValue(JSON.stringify("x".repeat(bytes - 7)));
+  const cases = [
+    [`\uFEFF${lines}`, [a, b]],
+    [gzipSync(lines), [a, b]],
+    [Buffer.from(`\uFEFF${lines}`, "utf16le"), [a, b]],
+    [JSON.stringify([a, allTypes], null, 2), [a, allTypes]],
+    [JSON.stringify({ Count: 1, LastEvaluatedKey: b, Items: [a] }) + JSON.stringify({ Item: b }), [a, b]],
+    ['{"id": "a", "n": 0.1e1, "old": true} {"id": "a", "n": 1}', [a]],
+    [withValue('9007199254740993, "Items": ["]"]'), [{ ...a, v: { N: "9007199254740993" }, Items: { L: [{ S: "]" }] } }]],
+    [withSize(409_600), [{ ...a, v: { S: "x".repeat(409_593) } }]],
+    ['id;n;zip;text\r\na;1;007;"x;""y""\nz"\r\n;;;\r\nb;2;;', [{ ...a, zip: { S: "007" }, text: { S: 'x;"y"\nz' } }, b]],
+    ["id (S)\tn (N)\tok (BOOL)\na\t1\tTRUE\n", [{ ...a, ok: { BOOL: true } }]],
+    [" \n", /has no items/],
+    [lines.slice(0, -1), /Line 3: This \{ is not closed/],
+    [`${lines}\nthe end`, /Line 4: An item is an object/],
+    ['[{"id": "a", "n": 1}, 5]', /An item is an object/],
+    ['\n{"id": "a",}', /Line 2: That is not JSON/],
+    ['{"id": "a"}', /lacks the key "n"/],
+    ['{"id": "", "n": 1}', /"id" must have 1 to 2048 bytes/],
+    ['{"id": {"S": "a"}, "n": {"N": 1}}', /numbers need quotes/],
+    [withValue("1".repeat(39)), /more than 38 digits/],
+    [withValue("1e126"), /not between/],
+    [withValue('{"$NS": [1, 1.0]}'), /an element twice/],
+    [withValue('{"$SS": []}'), /can't be empty/],
+    [withValue('{"$B": "aGk"}'), /not base64/],
+    [withValue('"\\ud800"'), /half a character/],
+    [withValue(`${"[".repeat(32)}1${"]".repeat(32)}`), /32 levels/],
+    [withSize(409_601), /larger than 400 KiB/],
+    ['{"id": "a", "n": 1, "taste": [1]}', /list of 2 numbers/],
+    ["title\nid,n\na,1", /nor CSV whose first row names "id" and "n"/],
+    ["id,n\na,1,5", /Line 2, item 1: The first row has 2 cells, but this one has 3/],
+    ['id,n\n"a,1', /Line 2: A cell in quotes does not end/],
+    ["id,n,n\na,1,2", /Two columns/],
+    [Buffer.from("id,n\nKöln,1", "latin1"), /not text in UTF-8/],
+    [gzipSync(lines).subarray(0, 30), /can't read or unpack/],
+    [gzipSync(" ".repeat(20_000_001)), /more than 20 MB/],
+  ];
+  const outcomes = await page.evaluate(async (files) => {
+    const [{ checkedItems, readFile }, { describeTable }] = await Promise.all([import("/import/file.js"), import("/api.js")]);
+    const table = await describeTable("people");
+    const read = async (file) => checkedItems(table, (await readFile(table, new Blob([Uint8Array.from(atob(file), (it) => it.charCodeAt(0))]))).entries);
+    return Promise.all(files.map((file) => read(file).then(JSON.stringify, String)));
+  }, cases.map(([content]) => Buffer.from(content).toString("base64")));
+  cases.forEach(([, expected], position) => {
+    if (expected instanceof RegExp) assert.match(outcomes[position], expected);
+    else assert.equal(outcomes[position], JSON.stringify(expected));
+  });
+}
+
+async function aShellGetsTheWordsOfACommand(page) {
+  const words = ["it's $HOME `x` \\ * ! ~", '"a b"', "é\n\u001b'", ""];
+  const line = await page.evaluate(async (words) => (await import("/shell.js")).commandLine("undo", ["-table"], words), words);
+  assert.doesNotMatch(line, /\p{Cc}/u);
+  const printed = execFileSync("bash", ["-c", `minidynamo() { printf '%s|' "$@"; }; ${line}`], { encoding: "utf8" });
+  assert.equal(printed, ["undo", ...words, "--", "-table", ""].join("|"));
+}
+
+module.exports = {
+  plainJsonLosesNothing,
+  csvHasNoFormulas,
+  streamsAreReadThroughSplitsWithinBounds,
+  storageFiguresTellNothingFromZero,
+  importedFilesAreReadExactlyOrRefused,
+  aShellGetsTheWordsOfACommand,
+};

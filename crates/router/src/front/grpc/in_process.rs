@@ -82,6 +82,11 @@ impl InProcess {
         self.controls.is_some()
     }
 
+    /// Whether the router can make and read backups.
+    pub fn has_backup_store(&self) -> bool {
+        self.database.options.backup_store.is_some()
+    }
+
     /// The JSON of the control `status`. The client needs the right `operator`.
     pub fn controls_status(
         &self,

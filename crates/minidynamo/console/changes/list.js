@@ -1,0 +1,159 @@
+// Shows the changed items of a period by attribute, and lets the user choose rows and attributes to undo.
+
+import { badge, button, card, checkbox, dataTable, h, input, patch, show } from "../dom.js";
+import { compare, count, number } from "../format.js";
+import { keyNames } from "../items/requests.js";
+import { TYPES, keysFirst, preview, typeOf } from "../items/values.js";
+import { commandBlock, commandLine } from "../shell.js";
+import { utc } from "../time.js";
+import { Row } from "./row.js";
+import { askToUndo, extent } from "./undo.js";
+
+/** @type {Record<string, "good" | "first" | "warning" | "bad">} */
+const TONES = { inserted: "good", updated: "first", deleted: "bad", undone: "good", "done already": "good", conflict: "warning", refused: "bad", "not known": "bad" };
+const MOST_PATHS = 50;
+/** Of one row. */
+const MOST_DIFFERENCES = 8;
+
+/** @param {import("../items/values.js").Value} [value] */
+function valueOf(value) {
+  if (!value) return h("small", {}, "absent");
+  const type = typeOf(value);
+  return h("span", { class: `value type-${type}`, title: `${TYPES[type][0]}: ${preview(value, 1000)}` }, type === "S" ? `"${preview(value, 60)}"` : preview(value, 60));
+}
+
+/**
+ * The chosen attributes come first.
+ * @param {Row} row
+ * @param {import("./row.js").Choice} choice
+ */
+function differenceLines({ kind, differences, finished }, choice) {
+  const sorted = differences.toSorted((a, b) => Number(choice.has(b.path)) - Number(choice.has(a.path)));
+  const lines = sorted.slice(0, MOST_DIFFERENCES).map(({ path, before, after }) => {
+    const values = kind === "updated" ? [valueOf(before), " → ", valueOf(after)] : valueOf(before ?? after);
+    const name = h("span", { class: "value path" }, preview({ S: path }, 60));
+    return h("div", { class: choice.size > 0 && !choice.has(path) && "stays" }, name, " ", values, finished.has(path) && h("small", {}, " is undone"));
+  });
+  return [...lines, sorted.length > lines.length && h("small", {}, `and ${number(sorted.length - lines.length)} more`)];
+}
+
+/**
+ * How many updated items differ in each path, the most frequent first.
+ * @param {Row[]} rows
+ */
+function countPaths(rows) {
+  /** @type {Map<string, number>} */
+  const counts = new Map();
+  for (const row of rows.filter((it) => it.kind === "updated")) for (const { path } of row.differences) counts.set(path, (counts.get(path) ?? 0) + 1);
+  return [...counts].sort((a, b) => b[1] - a[1] || compare(a[0], b[0]));
+}
+
+export class ChangeList {
+  element = h("div", { class: "stack" });
+  /** @type {import("./row.js").Choice} */
+  #choice = new Set();
+  /** @type {Set<Row>} */
+  #selected = new Set();
+  /** @type {Map<Row, HTMLInputElement>} Those of the rows that show. */
+  #boxes = new Map();
+  #all = input({ type: "checkbox", "aria-label": "Select all rows", onclick: () => this.#select(this.#offered(), this.#all.checked) });
+  #grid = h("div", { class: "items changes" });
+  #bar = h("div", { class: "selection stack" });
+  #commands = h("div");
+  /** @type {HTMLElement | undefined} The result of the last undo. */
+  #report;
+  #table;
+  #period;
+  #rows;
+
+  /**
+   * @param {import("../api.js").Table} table
+   * @param {import("./job.js").Changes} changes
+   */
+  constructor(table, { changes, isWhole, from, until }) {
+    this.#table = table;
+    this.#period = ["--from", utc(from), "--until", utc(until)];
+    this.#rows = changes.map((change) => new Row(table, change)).sort((a, b) => compare(this.#label(a), this.#label(b)));
+    const kinds = ["updated", "inserted", "deleted"].map((kind) => `${number(this.#rows.filter((row) => row.kind === kind).length)} ${kind}`);
+    const summary = `${isWhole ? "" : "The first "}${count(changes.length, "changed item")}: ${kinds.join(", ")}`;
+    const cut = h("p", { class: "notice warning" }, h("strong", {}, "The period has more changes than a page can hold."), " The counts and the rows below are only a part. These commands cover all:");
+    const commands = card("On the command line", null, isWhole ? h("p", { class: "hint" }, "These commands undo all rows, not only the selected ones.") : cut, this.#commands);
+    const items = card(summary, null, h("p", { class: "hint" }, `From ${utc(from)} until ${utc(until)}`), this.#pathChoice(), this.#grid, this.#bar);
+    show(this.element, isWhole ? [items, commands] : [commands, items]);
+    this.#render();
+  }
+
+  /** @param {Row} row */
+  #label(row) {
+    return Object.values(keysFirst(row.key, keyNames(this.#table))).map((value) => preview(value)).join(" · ");
+  }
+
+  #pathChoice() {
+    const counts = countPaths(this.#rows);
+    const chips = counts.slice(0, MOST_PATHS).map(([path, items]) => {
+      const { element, box } = checkbox([h("span", { class: "value" }, preview({ S: path }, 60)), " ", h("strong", {}, number(items))]);
+      box.onchange = () => {
+        this.#choice[box.checked ? "add" : "delete"](path);
+        this.#render();
+      };
+      return h("li", {}, element);
+    });
+    const omitted = counts.length > MOST_PATHS && ` The list omits ${count(counts.length - MOST_PATHS, "rarer attribute")}.`;
+    const hint = h("p", { class: "hint" }, "Choose attributes to undo only those, and to keep other writes to the same items. Otherwise an undo takes whole items back.", omitted);
+    return chips.length > 0 && [h("ul", { class: "chips", "aria-label": "Changed attributes" }, chips), hint];
+  }
+
+  /** The rows that the user can select. */
+  #offered() {
+    return this.#rows.filter((row) => row.canUndo(this.#choice));
+  }
+
+  /**
+   * @param {Row[]} rows
+   * @param {boolean} isSelected
+   */
+  #select(rows, isSelected) {
+    for (const row of rows) this.#selected[isSelected ? "add" : "delete"](row);
+    this.#renderSelection();
+  }
+
+  /** @param {Row} row */
+  #cells(row) {
+    const box = input({ type: "checkbox", "aria-label": `Select ${this.#label(row)}`, disabled: !row.canUndo(this.#choice), onclick: () => this.#select([row], box.checked) });
+    this.#boxes.set(row, box);
+    const { outcome, remark } = row;
+    return [
+      [box, h("span", { class: "value type-S", title: preview({ M: row.key }, 1000) }, this.#label(row))],
+      badge(row.kind, TONES[row.kind]),
+      differenceLines(row, this.#choice),
+      outcome && outcome !== "ready" && [badge(outcome, TONES[outcome]), remark && h("p", { class: "hint remark" }, remark)],
+    ];
+  }
+
+  #render() {
+    const shown = this.#rows.filter((row) => this.#choice.size === 0 || row.pathsOf(this.#choice).length > 0);
+    this.#boxes.clear();
+    show(this.#grid, dataTable("Changed items", ["Key", "Change", "Old and new values", "Undo"], shown.map((row) => this.#cells(row))));
+    this.#grid.querySelector("thead th")?.prepend(this.#all);
+    const name = this.#table.TableName;
+    const attributes = [...this.#choice].flatMap((path) => ["--attribute", path]);
+    show(this.#commands, commandBlock(commandLine("changes", [name], [...this.#period, "--file", "bad.jsonl"]), commandLine("undo", [name, "bad.jsonl"], attributes)));
+    this.#renderSelection();
+  }
+
+  #renderSelection() {
+    const offered = this.#offered();
+    const rows = offered.filter((row) => this.#selected.has(row));
+    this.#selected = new Set(rows);
+    for (const [row, box] of this.#boxes) box.checked = this.#selected.has(row);
+    this.#all.disabled = offered.length === 0;
+    this.#all.checked = rows.length > 0 && rows.length === offered.length;
+    this.#all.indeterminate = rows.length > 0 && !this.#all.checked;
+    const changed = (/** @type {HTMLElement | undefined} */ report) => {
+      this.#report = report;
+      this.#render();
+    };
+    const undo = button(`Undo ${extent(this.#choice, rows.length)}`, () => askToUndo(rows, new Set(this.#choice), changed), { class: "small destroys" });
+    patch(this.#bar, this.#report?.cloneNode(true), rows.length > 0 && h("div", { class: "row" }, h("strong", {}, `${number(rows.length)} selected`), undo));
+  }
+}

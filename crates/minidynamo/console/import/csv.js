@@ -1,0 +1,100 @@
+// Finds the items in a file of CSV. Its first row names the attributes, and an empty cell is an absent attribute.
+
+import { TYPES, fromText } from "../items/values.js";
+
+/** @typedef {{text: string, isQuoted: boolean}} Cell */
+/** @typedef {{line: number, cells: Cell[]}} Row */
+/** @typedef {{name: string, type: string, isFixed: boolean}} Column The user may change the type, unless a key has it. */
+
+const DELIMITERS = [",", ";", "\t"];
+/** The dialog has a field for each. */
+const MOST_COLUMNS = 200;
+/** The cluster returns such a number exactly as it is written. So 007 and 1.10 stay text. */
+const PLAIN_NUMBER = /^-?(0|[1-9]\d*)(\.\d*[1-9])?$/;
+const TYPED_HEADING = new RegExp(`^(.+) \\((${Object.keys(TYPES).join("|")})\\)$`, "s");
+
+/**
+ * The rows that are not empty.
+ * @param {string} text
+ * @param {string} delimiter
+ * @returns {Generator<Row>}
+ */
+function* rowsOf(text, delimiter) {
+  const cell = new RegExp(`(?:"([^"]*(?:""[^"]*)*)"|(?!")([^${delimiter}\\r\\n]*))(${delimiter}|\\r\\n?|\\n|$)`, "y");
+  let line = 1;
+  while (cell.lastIndex < text.length) {
+    /** @type {Row} */
+    const row = { line, cells: [] };
+    for (let isLast = false; !isLast; ) {
+      const [all, quoted, bare, end] = cell.exec(text) ?? [];
+      if (all === undefined) throw new Error(`Line ${line}: A cell in quotes does not end, or text follows its last quote.`);
+      row.cells.push({ text: bare ?? quoted.replaceAll('""', '"'), isQuoted: bare === undefined });
+      line += all.match(/\r\n?|\n/g)?.length ?? 0;
+      isLast = end !== delimiter;
+    }
+    if (row.cells.some((it) => it.text.trim() !== "")) yield row;
+  }
+}
+
+/**
+ * The names in the first row, and the types if all headings have one, as in `price (N)`.
+ * @param {string} text
+ * @param {string} delimiter
+ * @returns {{name: string, type?: string}[]}
+ */
+function headingsOf(text, delimiter) {
+  try {
+    const [{ cells }] = rowsOf(text, delimiter);
+    const typed = cells.map((it) => TYPED_HEADING.exec(it.text) ?? []);
+    return typed.every((it) => it.length > 0) ? typed.map(([, name, type]) => ({ name, type })) : cells.map((it) => ({ name: it.text }));
+  } catch {
+    // The file has another delimiter.
+    return [];
+  }
+}
+
+/**
+ * Download puts all values but numbers in quotes.
+ * @param {Cell[]} cells Those of a column that are not empty.
+ */
+function guessType(cells) {
+  return cells.length > 0 && cells.every((it) => !it.isQuoted && PLAIN_NUMBER.test(it.text)) ? "N" : "S";
+}
+
+/**
+ * @param {Row} row
+ * @param {Column[]} columns
+ * @returns {import("../items/values.js").Item}
+ */
+function itemOf({ cells }, columns) {
+  if (cells.length !== columns.length) throw new Error(`The first row has ${columns.length} cells, but this one has ${cells.length}.`);
+  const filled = columns.map((column, position) => ({ ...column, text: cells[position].text })).filter((it) => it.text !== "");
+  // Spreadsheets write TRUE.
+  return Object.fromEntries(filled.map(({ name, type, text }) => [name, fromText(type, type === "BOOL" ? text.toLowerCase() : text, name)]));
+}
+
+/**
+ * @param {string} text
+ * @param {string[]} keys The names of the table's key attributes.
+ * @param {Map<string, string>} keyTypes Those of the keys of the table and its indexes.
+ * @returns {import("./file.js").Content}
+ */
+export function readCsv(text, keys, keyTypes) {
+  const fitting = DELIMITERS.map((delimiter) => ({ delimiter, headings: headingsOf(text, delimiter) }));
+  const { delimiter, headings } = fitting.find((it) => keys.every((key) => it.headings.some(({ name }) => name === key))) ?? {};
+  if (!delimiter || !headings) throw new Error(`This file is neither JSON, nor CSV whose first row names ${keys.map((key) => JSON.stringify(key)).join(" and ")}.`);
+  if (headings.length > MOST_COLUMNS) throw new Error(`The console reads at most ${MOST_COLUMNS} columns.`);
+  const twice = headings.find(({ name }, position) => name !== "" && headings.findIndex((it) => it.name === name) < position);
+  if (twice) throw new Error(`Two columns have the name "${twice.name}". Rename or remove one.`);
+  const [, ...rows] = rowsOf(text, delimiter);
+  const columns = headings.map(({ name, type }, position) => {
+    const cells = rows.map((row) => row.cells[position]).filter((it) => it?.text);
+    return { name, type: keyTypes.get(name) ?? type ?? guessType(cells), isFixed: keyTypes.has(name) };
+  });
+  const hasApostrophes = rows.some((row) => row.cells.some((it) => /^'\s*[=+\-@]/.test(it.text)));
+  return {
+    entries: rows.map((row) => ({ line: row.line, read: () => itemOf(row, columns) })),
+    warnings: hasApostrophes ? ["Some cells have the apostrophe that Download puts before text that looks like a formula. It stays in the items."] : [],
+    columns,
+  };
+}

@@ -1,0 +1,78 @@
+// Reads a file of items, and checks all of it.
+
+import { keyNames } from "../items/requests.js";
+import { sleep } from "../work.js";
+import { checkItem } from "./check.js";
+import { readCsv } from "./csv.js";
+import { readJson } from "./json.js";
+
+/** @typedef {import("../api.js").Table} Table */
+/** @typedef {import("../items/values.js").Item} Item */
+/** @typedef {{line: number, read: () => Item}} Entry */
+/** @typedef {{entries: Entry[], warnings: string[], columns: import("./csv.js").Column[]}} Content Only CSV has columns. */
+
+/** The browser holds the file's text and all its items in memory. */
+export const MOST_BYTES = 20_000_000;
+/** The page responds to the user after so many items. */
+const ITEMS_AT_A_TIME = 2000;
+
+/**
+ * The bytes of a file, which may be gzipped.
+ * @param {Blob} file
+ */
+async function bytesOf(file) {
+  const [first, second] = new Uint8Array(await file.slice(0, 2).arrayBuffer());
+  const reader = (first === 0x1f && second === 0x8b ? file.stream().pipeThrough(new DecompressionStream("gzip")) : file.stream()).getReader();
+  const chunks = [];
+  let size = 0;
+  for (;;) {
+    const { value } = await reader.read().catch(() => Promise.reject(new Error("The browser can't read or unpack this file.")));
+    if (!value) return new Uint8Array(await new Blob(chunks).arrayBuffer());
+    size += value.length;
+    if (size > MOST_BYTES) throw new Error(`This file has more than ${MOST_BYTES / 1e6} MB.`);
+    chunks.push(value);
+  }
+}
+
+/** @param {Uint8Array} bytes */
+function decode(bytes) {
+  const encoding = bytes[0] === 0xff && bytes[1] === 0xfe ? "utf-16le" : bytes[0] === 0xfe && bytes[1] === 0xff ? "utf-16be" : "utf-8";
+  try {
+    return new TextDecoder(encoding, { fatal: true }).decode(bytes);
+  } catch {
+    throw new Error("This file is not text in UTF-8 or UTF-16. Save it as UTF-8.");
+  }
+}
+
+/**
+ * @param {Table} table
+ * @param {Blob} file
+ * @returns {Promise<Content>}
+ */
+export async function readFile(table, file) {
+  const text = decode(await bytesOf(file));
+  const keyTypes = new Map(table.AttributeDefinitions.map((it) => [it.AttributeName, it.AttributeType]));
+  const content = /^\s*([[{]|$)/.test(text) ? readJson(text, keyNames(table)) : readCsv(text, keyNames(table), keyTypes);
+  if (content.entries.length === 0) throw new Error("This file has no items.");
+  return content;
+}
+
+/**
+ * The items to write. Of several with one key, the last one stays.
+ * @param {Table} table
+ * @param {Entry[]} entries
+ */
+export async function checkedItems(table, entries) {
+  /** @type {Map<string, Item>} */
+  const items = new Map();
+  for (const [position, { line, read }] of entries.entries()) {
+    if (position > 0 && position % ITEMS_AT_A_TIME === 0) await sleep(0);
+    try {
+      const item = read();
+      items.set(checkItem(table, item), item);
+    } catch (error) {
+      throw new Error(`Line ${line}, item ${position + 1}: ${error instanceof Error ? error.message : error}`);
+    }
+  }
+  return [...items.values()];
+}
