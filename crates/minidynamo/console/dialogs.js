@@ -92,6 +92,15 @@ export function ask({ title, submit, destroys, onlyReads, stops }, content, acti
 }
 
 /**
+ * Lets the user submit a dialog of `ask`, or not.
+ * @param {HTMLDialogElement} dialog
+ * @param {boolean} isAllowed
+ */
+export function allowSubmit(dialog, isAllowed) {
+  dialog.querySelector("form > .actions > :last-child")?.toggleAttribute("disabled", !isAllowed);
+}
+
+/**
  * Asks for the name of what an action deletes.
  * @param {string} kind Such as "table".
  * @param {string} name

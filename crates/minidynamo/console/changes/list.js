@@ -124,16 +124,15 @@ export class ChangeList {
     const { outcome, remark } = row;
     return [
       [box, h("span", { class: "value type-S", title: preview({ M: row.key }, 1000) }, this.#label(row))],
-      badge(row.kind, TONES[row.kind]),
-      differenceLines(row, this.#choice),
-      outcome && outcome !== "ready" && [badge(outcome, TONES[outcome]), remark && h("p", { class: "hint remark" }, remark)],
+      [badge(row.kind, TONES[row.kind]), outcome && outcome !== "ready" && h("div", { class: "outcome" }, badge(outcome, TONES[outcome]))],
+      [...differenceLines(row, this.#choice), remark !== "" && h("p", { class: "outcome" }, h("strong", {}, remark))],
     ];
   }
 
   #render() {
     const shown = this.#rows.filter((row) => this.#choice.size === 0 || row.pathsOf(this.#choice).length > 0);
     this.#boxes.clear();
-    show(this.#grid, dataTable("Changed items", ["Key", "Change", "Old and new values", "Undo"], shown.map((row) => this.#cells(row))));
+    show(this.#grid, dataTable("Changed items", ["Key", "Change", "Old and new values"], shown.map((row) => this.#cells(row))));
     this.#grid.querySelector("thead th")?.prepend(this.#all);
     const name = this.#table.TableName;
     const attributes = [...this.#choice].flatMap((path) => ["--attribute", path]);

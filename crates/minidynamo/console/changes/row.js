@@ -1,6 +1,6 @@
 // One changed item, and what this page has done to it. A page has no journal, so only this object keeps a write from being repeated.
 
-import { dynamodb, hasReason } from "../api.js";
+import { Failure, dynamodb, hasReason } from "../api.js";
 import { sentence } from "../format.js";
 import { getItem } from "../items/requests.js";
 import { preview } from "../items/values.js";
@@ -71,8 +71,11 @@ export class Row {
     try {
       outcome = (await withRetries(() => dynamodb(Paths ? "PatchItem" : "ReplaceItem", request), stop, "CONDITION_FAILED")).Outcome;
     } catch (error) {
+      if (error === stop.reason) throw error;
       return this.#fail(error, isDryRun);
     }
+    // The user may have begun another preview.
+    if (isDryRun) stop.throwIfAborted();
     if (outcome === "CONFLICT") return this.#note("conflict", await this.#laterChanges(Paths));
     if (outcome === "REPLACED" && isDryRun) return this.#note("ready");
     for (const path of Paths ?? []) this.finished.add(path);
@@ -99,7 +102,7 @@ export class Row {
       throw new Error("This router can't undo single attributes. Upgrade all routers to 0.7.0 or later.");
     }
     if (hasReason(error, ...OF_ONE_ITEM)) return this.#note("refused", sentence(error));
-    if (!isDryRun && hasReason(error, ...UNCERTAIN)) {
+    if (!isDryRun && (!(error instanceof Failure) || UNCERTAIN.includes(error.reason))) {
       // The item may have come back, and a client may have deleted it again on purpose.
       this.isClosed = this.kind === "deleted";
       this.#note("not known", this.isClosed ? "The item may be back. The page does not send it again, so look at the item." : "The write may have been applied. Undo it again to find out.");

@@ -1,6 +1,6 @@
 // Undoes chosen rows: first a dry run, then a question, then the writes.
 
-import { ask, toast } from "../dialogs.js";
+import { allowSubmit, ask, toast } from "../dialogs.js";
 import { failed, h, patch, show } from "../dom.js";
 import { count, number, sentence } from "../format.js";
 import { preview } from "../items/values.js";
@@ -57,7 +57,7 @@ function previewOf(rows, choice) {
   ];
   return [
     h("p", {}, ready.length > 0 ? "The undo will:" : "There is nothing to write."),
-    h("ul", { class: "keys" }, effects.map((text) => text && h("li", {}, text))),
+    effects.some(Boolean) && h("ul", { class: "keys" }, effects.map((text) => text && h("li", {}, text))),
     leftAlone("Conflicts, which stay as they are", having(rows, "conflict")),
     leftAlone("Refused by the cluster", having(rows, "refused")),
     updated > 0 && choice.size > 0 && h("p", { class: "hint" }, "A value that a program has computed from a bad one stays wrong."),
@@ -96,13 +96,12 @@ export function askToUndo(rows, choice, changed) {
     if (!dialog.open) toast(text);
     changed(h("p", { class: `notice ${trouble ? "bad" : isComplete ? "good" : "warning"}`, role: "status" }, text));
   });
-  const submit = /** @type {HTMLButtonElement} */ (dialog.querySelector("button.danger"));
-  submit.disabled = true;
+  allowSubmit(dialog, false);
   dialog.addEventListener("close", () => closed.abort());
   run(rows, true, closed.signal)
     .then(() => {
       show(content, previewOf(rows, choice));
-      submit.disabled = having(rows, "ready").length === 0;
+      allowSubmit(dialog, having(rows, "ready").length > 0);
     })
     .catch((error) => show(content, failed(`${sentence(error)} Nothing was written.`)))
     .finally(() => changed());

@@ -13,7 +13,8 @@ const MOST_ITEM_BYTES = 400 * 1024;
 const MOST_NAME_BYTES = 65_535;
 const MOST_KEY_BYTES = { HASH: 2048, RANGE: 1024 };
 const MOST_LEVELS = 32;
-const BASE64 = /^[A-Za-z\d+/]*={0,2}$/;
+/** The bits that fill the last character must be 0. */
+const BASE64 = /^[A-Za-z\d+/]*([AQgw]==|[AEIMQUYcgkosw048]=)?$/;
 const UTF8 = new TextEncoder();
 
 /** @param {string} text */
@@ -28,15 +29,13 @@ function quoted(text) {
 function checkNumber(text) {
   const [, sign, whole, fraction = "", exponent = "0"] = /^([+-]?)(?=\.?\d)(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i.exec(text) ?? [];
   if (sign === undefined) throw new Error(`${quoted(text)} is no number. Write it like -1234.5.`);
-  const all = [...whole, ...fraction];
-  const [first, last] = [all.findIndex((it) => it !== "0"), all.findLastIndex((it) => it !== "0")];
-  if (first < 0) return { bytes: 1, identity: "0" };
-  const digits = all.slice(first, last + 1).join("");
+  const { 0: digits = "", index: zeros = whole.length - 1 } = /[1-9](?:\d*[1-9])?/.exec(whole + fraction) ?? {};
   // The powers of ten of the first and the last digit.
-  const highest = whole.length - 1 - first + Number(exponent);
+  const highest = whole.length - 1 - zeros + Number(exponent);
   const lowest = highest - digits.length + 1;
   if (digits.length > 38) throw new Error(`${quoted(text)} has more than 38 digits.`);
   if (highest > 125 || highest < -130) throw new Error(`${quoted(text)} is not between 1e-130 and 1e126 in size.`);
+  if (digits === "") return { bytes: 1, identity: "0" };
   const pairs = Math.floor(highest / 2) - Math.floor(lowest / 2) + 1;
   return { bytes: 1 + pairs + Number(sign === "-"), identity: `${sign === "-" ? sign : ""}${digits}e${highest}` };
 }
@@ -49,6 +48,7 @@ function checkNumber(text) {
 function checkScalar(type, text) {
   if (type === "N") return checkNumber(text);
   if (type === "S") {
+    if (!/\P{ASCII}/u.test(text)) return { bytes: text.length, identity: text };
     if (/\p{Surrogate}/u.test(text)) throw new Error(`${quoted(text)} has half a character.`);
     return { bytes: UTF8.encode(text).length, identity: text };
   }

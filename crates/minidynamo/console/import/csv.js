@@ -4,13 +4,21 @@ import { TYPES, fromText } from "../items/values.js";
 
 /** @typedef {{text: string, isQuoted: boolean}} Cell */
 /** @typedef {{line: number, cells: Cell[]}} Row */
-/** @typedef {{name: string, type: string, isFixed: boolean}} Column The user may change the type, unless a key has it. */
+/**
+ * @typedef {object} Column
+ * @property {string} name
+ * @property {string} type
+ * @property {boolean} isFixed A key has this type. The user may change that of other columns.
+ * @property {string} [oddCell] The cell that has made text of a column with numbers.
+ */
 
 const DELIMITERS = [",", ";", "\t"];
 /** The dialog has a field for each. */
 const MOST_COLUMNS = 200;
 /** The cluster returns such a number exactly as it is written. So 007 and 1.10 stay text. */
 const PLAIN_NUMBER = /^-?(0|[1-9]\d*)(\.\d*[1-9])?$/;
+/** Also what people and spreadsheets write, such as $1,200.50. */
+const LIKE_A_NUMBER = /^[^\p{L}\p{N}]*\p{Nd}[\p{Nd}\s.,]*(e[+-]?\d+)?[^\p{L}\p{N}]*$/iu;
 const TYPED_HEADING = new RegExp(`^(.+) \\((${Object.keys(TYPES).join("|")})\\)$`, "s");
 
 /**
@@ -58,7 +66,10 @@ function headingsOf(text, delimiter) {
  * @param {Cell[]} cells Those of a column that are not empty.
  */
 function guessType(cells) {
-  return cells.length > 0 && cells.every((it) => !it.isQuoted && PLAIN_NUMBER.test(it.text)) ? "N" : "S";
+  const odd = cells.find((it) => it.isQuoted || !PLAIN_NUMBER.test(it.text));
+  if (!odd) return { type: cells.length > 0 ? "N" : "S" };
+  const hasNumbers = cells.some((it) => it.text.length < 200 && LIKE_A_NUMBER.test(it.text));
+  return { type: "S", oddCell: hasNumbers ? (odd.isQuoted ? `"${odd.text}"` : odd.text) : undefined };
 }
 
 /**
@@ -82,14 +93,18 @@ function itemOf({ cells }, columns) {
 export function readCsv(text, keys, keyTypes) {
   const fitting = DELIMITERS.map((delimiter) => ({ delimiter, headings: headingsOf(text, delimiter) }));
   const { delimiter, headings } = fitting.find((it) => keys.every((key) => it.headings.some(({ name }) => name === key))) ?? {};
-  if (!delimiter || !headings) throw new Error(`This file is neither JSON, nor CSV whose first row names ${keys.map((key) => JSON.stringify(key)).join(" and ")}.`);
+  if (!delimiter || !headings) {
+    const [wanted, [first]] = [keys.map((key) => JSON.stringify(key)).join(" and "), text.trimStart().slice(0, 80).split(/[\r\n]/)];
+    throw new Error(`This file is neither JSON, nor CSV whose first row names exactly ${wanted}. It begins with: ${first}`);
+  }
   if (headings.length > MOST_COLUMNS) throw new Error(`The console reads at most ${MOST_COLUMNS} columns.`);
   const twice = headings.find(({ name }, position) => name !== "" && headings.findIndex((it) => it.name === name) < position);
   if (twice) throw new Error(`Two columns have the name "${twice.name}". Rename or remove one.`);
   const [, ...rows] = rowsOf(text, delimiter);
   const columns = headings.map(({ name, type }, position) => {
+    const given = keyTypes.get(name) ?? type;
     const cells = rows.map((row) => row.cells[position]).filter((it) => it?.text);
-    return { name, type: keyTypes.get(name) ?? type ?? guessType(cells), isFixed: keyTypes.has(name) };
+    return { name, isFixed: keyTypes.has(name), ...(given ? { type: given } : guessType(cells)) };
   });
   const hasApostrophes = rows.some((row) => row.cells.some((it) => /^'\s*[=+\-@]/.test(it.text)));
   return {

@@ -1,6 +1,6 @@
 // Imports a file into a table. It shows what the file has before it writes.
 
-import { ask, toast } from "../dialogs.js";
+import { allowSubmit, ask, toast } from "../dialogs.js";
 import { failed, field, h, input, loading, patch, select, show } from "../dom.js";
 import { count, number, sentence } from "../format.js";
 import { writeAll } from "../items/batches.js";
@@ -35,9 +35,12 @@ function typeFields(columns, changed) {
  * @param {Content} content
  * @param {Item[]} items
  */
-function summary({ entries, warnings }, items) {
+function summary({ entries, warnings, columns }, items) {
   const repeats = entries.length - items.length;
-  const all = [...warnings, repeats > 0 && `This leaves out ${count(repeats, "item")} whose key occurs again later in the file.`];
+  const doubts = columns.map(({ name, type, oddCell }) => {
+    return type === "S" && oddCell && `The column ${preview({ S: name }, 40)} has numbers, but becomes text because of the cell ${preview({ S: oddCell }, 40)}. Check its type.`;
+  });
+  const all = [...warnings, ...doubts, repeats > 0 && `This leaves out ${count(repeats, "item")} whose key occurs again later in the file.`];
   return [
     h("p", { role: "status" }, h("strong", {}, `The file has ${count(items.length, "item")}.`), " The first one is ", h("code", {}, preview({ M: items[0] }, 200))),
     ...all.map((text) => text && h("p", { class: "notice warning" }, text)),
@@ -74,14 +77,14 @@ export function importFile(table, changed) {
   const name = table.TableName;
   const chooser = input({ type: "file", required: true });
   const [types, report, progress] = [h("div", { class: "stack" }), h("div", { class: "stack" }), h("div", { class: "hint", role: "status" })];
-  /** @type {Item[] | undefined} Those that the report shows. */
-  let ready;
+  /** @type {Item[]} Those that the report shows. */
+  let ready = [];
   let checks = 0;
 
   /** @param {Content} [known] The file's content, if only a type has changed. */
   async function check(known) {
     const [file, own] = [chooser.files?.[0], ++checks];
-    ready = undefined;
+    allowSubmit(dialog, false);
     if (!known) show(types);
     show(report, file && loading("the file"));
     if (!file) return;
@@ -92,6 +95,7 @@ export function importFile(table, changed) {
       const items = await checkedItems(table, content.entries);
       if (own !== checks) return;
       ready = items;
+      allowSubmit(dialog, true);
       show(report, summary(content, items));
     } catch (error) {
       if (own !== checks) return;
@@ -112,11 +116,11 @@ export function importFile(table, changed) {
   let hasBegun = false;
   const dialog = ask({ title: `Import a file into ${name}`, submit: "Import", stops: true }, content, async (stop) => {
     const items = ready;
-    if (!items) throw new Error("Nothing was imported, because the file has not passed its check.");
     hasBegun = true;
     await putAll(table, items, stop, progress);
     toast(`Imported ${count(items.length, "item")}.`);
   });
+  allowSubmit(dialog, false);
   dialog.classList.add("wide");
   dialog.addEventListener("close", () => hasBegun && changed());
 }

@@ -106,7 +106,7 @@ export function changeRecovery(table, current, changed) {
  * @param {() => void} changed
  */
 export function turnOffRecovery(table, days, changed) {
-  const effect = `You can't restore or undo later writes. The history so far stays for ${count(days, "day")}. Turning it on again begins a new history.`;
+  const effect = `You can't restore or undo later writes. You can still restore from the history so far, until its times are ${count(days, "day")} old. Turning it on again begins a new history.`;
   const request = () => dynamodb("UpdateContinuousBackups", { TableName: table, PointInTimeRecoverySpecification: { PointInTimeRecoveryEnabled: false } });
   askToTurn({ setting: "point-in-time recovery", on: false, destroys: true }, [h("p", {}, effect)], request, changed);
 }

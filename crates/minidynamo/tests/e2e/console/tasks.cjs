@@ -14,7 +14,7 @@ let hasKeys;
 /** Calls the router as another user would meanwhile. */
 async function dynamodb(operation, request) {
   const headers = { "x-minidynamo-console": "1", ...(hasKeys && { authorization: `Basic ${btoa(`operator:${secretOf("operator")}`)}` }) };
-  const response = await fetch(`${url}/api/dynamodb/${operation}`, { method: "POST", headers, body: JSON.stringify({ TableName: "shop", ...request }) });
+  const response = await fetch(`${url}/api/dynamodb/${operation}`, { method: "POST", headers, body: JSON.stringify({ TableName: operation.endsWith("Mapping") ? undefined : "shop", ...request }) });
   assert.ok(response.ok, await response.clone().text());
   return response.json();
 }
@@ -226,7 +226,7 @@ async function duplicatesAnItem() {
 
 async function download(format) {
   await click("Download");
-  await page.getByLabel("Format").selectOption(format);
+  await page.getByRole("combobox", { name: "Format" }).selectOption(format);
   const [file] = await Promise.all([page.waitForEvent("download"), click("Download")]);
   return buffer(await file.createReadStream());
 }
@@ -271,9 +271,9 @@ async function importsManyItemsAndStops() {
   await choose("bad file.jsonl", `${lines}{"id": "last", "shelf": 5}`);
   await see('Line 1002, item 1002: The key "shelf" must have the type String, not Number.');
   await see("minidynamo import shop 'bad file.jsonl'");
-  await click("Import");
-  await see("Nothing was imported");
-  assert.equal((await scan()).length, 4);
+  assert.ok(await page.getByRole("button", { name: "Import", exact: true }).isDisabled());
+  await choose("odd.csv", "id,price\na,1\nb,n/a");
+  await see("The column price has numbers, but becomes text because of the cell n/a");
   await choose("good.jsonl", lines);
   await see("The file has 1,001 items");
   const leaveUnprocessed = (route) => route.fulfill({ json: { UnprocessedItems: route.request().postDataJSON().RequestItems } });
