@@ -59,6 +59,7 @@ function previewOf(rows, choice) {
     h("p", {}, ready.length > 0 ? "The undo will:" : "There is nothing to write."),
     effects.some(Boolean) && h("ul", { class: "keys" }, effects.map((text) => text && h("li", {}, text))),
     leftAlone("Conflicts, which stay as they are", having(rows, "conflict")),
+    choice.size === 0 && having(rows, "conflict").some((row) => row.kind === "updated") && h("p", { class: "hint" }, "To undo only some attributes of such items, cancel and choose those attributes."),
     leftAlone("Refused by the cluster", having(rows, "refused")),
     updated > 0 && choice.size > 0 && h("p", { class: "hint" }, "A value that a program has computed from a bad one stays wrong."),
     deleted > 0 && h("p", { class: "hint" }, "The page does not know of earlier undos. So it also brings back an item that was restored, and then deleted on purpose."),

@@ -80,7 +80,7 @@ function storedHistory(backup, cluster, tables) {
 }
 
 /** @param {History} history */
-function restore({ table, state, periods, trouble, stored, isNameFree }) {
+function restore({ table, state, periods, trouble, stored, origin, isNameFree }) {
   const name = nameInput(isNameFree ? table : `${table}-restored`);
   const last = periods[periods.length - 1].LatestRestorableDateTime;
   // A restore first stores the newest changes of a table that writes its history.
@@ -89,7 +89,7 @@ function restore({ table, state, periods, trouble, stored, isNameFree }) {
   const ranges = periods.map(({ EarliestRestorableDateTime: from, LatestRestorableDateTime: until }) => `from ${utc(from)} until ${endOf(until) === Infinity ? "now" : utc(until)}`);
   const offer = `The history has the times ${ranges.join(", and ")}.`;
   const content = [h("p", {}, offer), trouble && h("p", { class: "notice warning" }, sentence(trouble)), time.element, field("Name of the new table", name), h("p", { class: "hint" }, RESTORE_HINT)];
-  ask({ title: `Restore ${table}`, submit: "Restore" }, content, async () => {
+  ask({ title: `Restore ${table}${origin ? ` (${origin})` : ""}`, submit: "Restore" }, content, async () => {
     const at = time.read();
     // For another time, the router would look in the histories of earlier tables with this name.
     const isOffered = at === undefined || periods.some((it) => Math.floor(it.EarliestRestorableDateTime) <= at && at <= endOf(it.LatestRestorableDateTime));
@@ -107,7 +107,7 @@ function row(history) {
   const { table, state, periods, trouble, origin } = history;
   const times = (/** @type {keyof import("./recovery.js").Period} */ end) => (periods.length > 0 ? periods.map((it) => h("div", {}, exactTime(it[end]))) : "–");
   const facts = [
-    [table, origin && h("small", {}, ` ${origin}`)],
+    [table, origin && h("div", { class: "hint" }, origin)],
     [badge(state, TONES[state] ?? "warning"), trouble && h("p", { class: "hint remark" }, periods.length > 0 && state === "on" && "Some times are locked. ", sentence(trouble))],
     times("EarliestRestorableDateTime"),
     times("LatestRestorableDateTime"),
