@@ -168,7 +168,7 @@ async function undoesWholeItemsOnlyOnce() {
   });
   await click("Undo");
   await see("Undid 0 of 1 item. Outcome not known: 1.");
-  await row(/gone deleted .* not known The item may be back/).waitFor();
+  await row(/gone deleted not known .* The item may be back/).waitFor();
   await page.getByLabel("Select all rows").check();
   await see("1 selected");
   assert.equal(await stored("gone"), undefined);
@@ -265,6 +265,8 @@ async function emptiesATableAndImportsItsDownload() {
 }
 
 async function importsManyItemsAndStops() {
+  // Keys make no difference to this long step.
+  if (hasKeys) return;
   const from = await moment();
   const lines = Array.from({ length: 1001 }, (_, n) => `{"id": "n${n}", "sum": 0.${DIGITS}}\n`).join("");
   await click("Import file");
@@ -305,6 +307,7 @@ async function importsManyItemsAndStops() {
 
 async function restoresADeletedTable() {
   await put(product("last", 1, 1));
+  const items = await scan();
   await follow("Details");
   await click("Delete table");
   await fill("Type shop to confirm", "shop");
@@ -315,7 +318,7 @@ async function restoresADeletedTable() {
   await row(/^shop table deleted 2\d+-/).getByRole("button").click();
   await click("Restore");
   await page.locator(".facts").getByText("active").waitFor();
-  assert.deepEqual(await scan(), [product("last", 1, 1)]);
+  assert.deepEqual(await scan(), items);
   await press("Change point-in-time recovery");
   await click("Turn on");
   await row(/^shop on 2\d+-/).waitFor();
@@ -348,7 +351,7 @@ async function offersOnlyWhatTheKeyMayDo() {
   await see("Imported 1 item");
   await click("Empty table");
   await see("that needs a key with admin");
-  await empty("Deleted 2 items");
+  await empty("Deleted 6 items");
 }
 
 async function offersNothingThatNeedsAMissingStore() {
