@@ -40,7 +40,7 @@
  *   AttributeDefinitions: {AttributeName: string, AttributeType: string}[], TableSizeBytes: number,
  *   CreationDateTime: number, GlobalSecondaryIndexes?: Index[], LocalSecondaryIndexes?: Index[], VectorIndexes?: VectorIndex[],
  *   DeletionProtectionEnabled?: boolean, BillingModeSummary?: {BillingMode: string},
- *   TableId: string, RestoreSummary?: {FailureMessage?: string}, LatestStreamArn?: string,
+ *   TableId: string, RestoreSummary?: {FailureMessage?: string, WarningMessage?: string}, LatestStreamArn?: string,
  *   StreamSpecification?: {StreamEnabled: boolean, StreamViewType: string}}} Table
  */
 

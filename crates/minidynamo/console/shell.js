@@ -14,7 +14,8 @@ const INVISIBLE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/u;
  */
 function quote(word) {
   if (/^[\w.:/-]+$/.test(word)) return word;
-  if (!INVISIBLE.test(word)) return `'${word.replaceAll("'", "'\\''")}'`;
+  // Within single quotes, the shell fish takes a backslash for an escape.
+  if (!INVISIBLE.test(word)) return `'${word.replace(/['\\]/g, "'\\$&'")}'`;
   const bytes = [...new TextEncoder().encode(word)];
   return `$'${bytes.map((byte) => `\\x${byte.toString(16).padStart(2, "0")}`).join("")}'`;
 }

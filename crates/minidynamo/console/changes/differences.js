@@ -6,8 +6,11 @@ import { attribute, isSame } from "../items/values.js";
 /** @typedef {import("../items/values.js").Value} Value */
 /** @typedef {{path: string, before?: Value, after?: Value}} Difference `path` has the form that `PatchItem` and `undo --attribute` take. */
 
-/** @param {string} name */
-function segment(name) {
+/**
+ * A name as a part of a path.
+ * @param {string} name
+ */
+export function segment(name) {
   return /^[A-Za-z_]\w*$/.test(name) ? name : `"${name.replaceAll('"', '""')}"`;
 }
 

@@ -5,7 +5,7 @@ import { sentence } from "../format.js";
 import { getItem } from "../items/requests.js";
 import { preview } from "../items/values.js";
 import { withRetries } from "../work.js";
-import { differencesOf } from "./differences.js";
+import { differencesOf, segment } from "./differences.js";
 
 /** @typedef {import("../api.js").Table} Table */
 /** @typedef {"ready" | "undone" | "done already" | "conflict" | "refused" | "not known"} Outcome A dry run ends with "ready" if it would write. */
@@ -16,6 +16,7 @@ const OF_ONE_ITEM = ["CONDITION_FAILED", "CORRUPTION", "INVALID_REQUEST", "PERMI
 /** The write may have been applied, or may still be. */
 const UNCERTAIN = ["OUTCOME_UNKNOWN", "ROUTER_UNAVAILABLE", "FAILED"];
 const MOST_NAMED = 3;
+const FIVE_YEARS = 5 * 365 * 24 * 3600;
 
 export class Row {
   /** @type {Outcome | undefined} That of the last attempt. */
@@ -49,6 +50,21 @@ export class Row {
    */
   pathsOf(choice) {
     return this.kind === "updated" ? this.differences.map((it) => it.path).filter((path) => choice.has(path)) : [];
+  }
+
+  get tableName() {
+    return this.#table.TableName;
+  }
+
+  /**
+   * Whether the undo writes an expiry that has passed. The cluster ignores one of five years ago or more.
+   * @param {Choice} choice
+   * @param {string} attribute That of the table's time to live.
+   */
+  expiresAtOnce(choice, attribute) {
+    const isWritten = choice.size === 0 || this.pathsOf(choice).includes(segment(attribute));
+    const age = Date.now() / 1000 - Number(this.#change.OldImage?.[attribute]?.N);
+    return isWritten && age >= 0 && age < FIVE_YEARS;
   }
 
   /** @param {Choice} choice */

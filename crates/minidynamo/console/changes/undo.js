@@ -1,5 +1,6 @@
 // Undoes chosen rows: first a dry run, then a question, then the writes.
 
+import { expiryAttribute } from "../api.js";
 import { allowSubmit, ask, toast } from "../dialogs.js";
 import { failed, h, patch, show } from "../dom.js";
 import { count, number, sentence } from "../format.js";
@@ -66,6 +67,20 @@ function previewOf(rows, choice) {
   ];
 }
 
+/**
+ * @param {Row[]} rows After their dry run.
+ * @param {Choice} choice
+ */
+async function expiryWarning(rows, choice) {
+  const ready = having(rows, "ready");
+  if (ready.length === 0) return false;
+  const warning = (/** @type {string} */ text) => h("p", { class: "notice warning" }, text);
+  const attribute = await expiryAttribute(ready[0].tableName).catch(() => undefined);
+  if (attribute === undefined) return warning("It is not known whether the time to live will delete some of these items at once.");
+  const expired = ready.filter((row) => attribute && row.expiresAtOnce(choice, attribute)).length;
+  return expired > 0 && warning(`The time to live will delete ${count(expired, "item")} at once. To prevent that, turn it off first.`);
+}
+
 /** @param {Row[]} rows After an undo. */
 function resultOf(rows) {
   /** @type {[import("./row.js").Outcome, string][]} */
@@ -100,8 +115,8 @@ export function askToUndo(rows, choice, changed) {
   allowSubmit(dialog, false);
   dialog.addEventListener("close", () => closed.abort());
   run(rows, true, closed.signal)
-    .then(() => {
-      show(content, previewOf(rows, choice));
+    .then(async () => {
+      show(content, [...previewOf(rows, choice), await expiryWarning(rows, choice)]);
       allowSubmit(dialog, having(rows, "ready").length > 0);
     })
     .catch((error) => show(content, failed(`${sentence(error)} Nothing was written.`)))

@@ -103,10 +103,11 @@ export function emptyTable(table, changed) {
   let hasBegun = false;
   const dialog = ask({ title, submit: "Empty table", destroys: true, stops: true }, content, async (stop) => {
     if (typed.value !== name) throw new Error("That is not the table's name. Nothing was deleted.");
+    // The backup of an earlier attempt lacks the items that clients have written since.
+    patch(done);
     try {
       if (backup.box.checked) {
         const made = await backUp(table, stop, progress).catch((error) => Promise.reject(new Error(`${sentence(error)} Nothing was deleted.`)));
-        backup.box.checked = false;
         patch(done, h("p", { class: "notice good" }, `The backup ${made} is complete.`));
       }
       hasBegun = true;

@@ -85,7 +85,9 @@ function restore({ table, state, periods, trouble, stored, origin, isNameFree })
   const last = periods[periods.length - 1].LatestRestorableDateTime;
   // A restore first stores the newest changes of a table that writes its history.
   const endOf = (/** @type {number} */ time) => (!stored && time === last ? Infinity : time);
-  const time = timeField("Time to restore", { ifEmpty: stored ? "the latest one" : "now" });
+  const latest = stored ? "the latest one" : "now";
+  // The latest time of a locked history is not known, so the user must choose one.
+  const time = timeField("Time to restore", { ifEmpty: state === "locked" ? undefined : latest });
   const ranges = periods.map(({ EarliestRestorableDateTime: from, LatestRestorableDateTime: until }) => `from ${utc(from)} until ${endOf(until) === Infinity ? "now" : utc(until)}`);
   const offer = `The history has the times ${ranges.join(", and ")}.`;
   const content = [h("p", {}, offer), trouble && h("p", { class: "notice warning" }, sentence(trouble)), time.element, field("Name of the new table", name), h("p", { class: "hint" }, RESTORE_HINT)];
@@ -95,7 +97,7 @@ function restore({ table, state, periods, trouble, stored, origin, isNameFree })
     const isOffered = at === undefined || periods.some((it) => Math.floor(it.EarliestRestorableDateTime) <= at && at <= endOf(it.LatestRestorableDateTime));
     if (!isOffered) throw new Error("The history lacks this time. Choose one of those above.");
     const TargetTableName = name.value;
-    if (stored) await dynamodb("RestoreTableFromBackup", { ...stored, TargetTableName, RestoreDateTime: at ?? (state === "locked" ? last : undefined) });
+    if (stored) await dynamodb("RestoreTableFromBackup", { ...stored, TargetTableName, RestoreDateTime: at });
     else await dynamodb("RestoreTableToPointInTime", { SourceTableName: table, TargetTableName, RestoreDateTime: at, UseLatestRestorableTime: at === undefined });
     toast(`Began to restore ${TargetTableName}.`);
     go(address(["tables", TargetTableName]));

@@ -113,9 +113,11 @@ function definition(table, { expiry, recoveryDays, tags }, changed) {
     Tags: tags ?? unknown(tags),
   });
   const failure = table.RestoreSummary?.FailureMessage;
+  const warning = table.RestoreSummary?.WarningMessage;
   return [
     h("dl", { class: "facts" }, facts.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value)))),
     failure && h("p", { class: "notice bad" }, `The restore has failed: ${failure}. Delete this table, and restore again.`),
+    warning && h("p", { class: "notice warning" }, `The restore has a warning: ${warning}.`),
   ];
 }
 

@@ -155,6 +155,18 @@ async function aShellGetsTheWordsOfACommand(page) {
   assert.equal(printed, ["undo", ...words, "--", "-table", ""].join("|"));
 }
 
+async function anUndoKnowsWhichItemsWouldExpire(page) {
+  const found = await page.evaluate(async () => {
+    const { Row } = await import("/changes/row.js");
+    const expires = (seconds, ...choice) => {
+      const OldImage = { until: { N: String(Math.floor(Date.now() / 1000) + seconds) }, other: { N: "1" } };
+      return new Row({}, { Keys: {}, OldImage, NewImage: {} }).expiresAtOnce(new Set(choice), "until");
+    };
+    return [expires(-60), expires(-60, "until"), expires(-60, "other"), expires(3600), expires(-1e9)];
+  });
+  assert.deepEqual(found, [true, true, false, false, false]);
+}
+
 module.exports = {
   plainJsonLosesNothing,
   csvHasNoFormulas,
@@ -162,4 +174,5 @@ module.exports = {
   storageFiguresTellNothingFromZero,
   importedFilesAreReadExactlyOrRefused,
   aShellGetsTheWordsOfACommand,
+  anUndoKnowsWhichItemsWouldExpire,
 };

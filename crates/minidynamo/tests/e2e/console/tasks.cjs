@@ -158,8 +158,10 @@ async function undoesWholeItemsOnlyOnce() {
 
   await page.getByLabel("Select rice").uncheck();
   await page.getByLabel("Select gone").check();
+  await intercept("DescribeTimeToLive", (route) => route.abort());
   await click("Undo 1 whole item");
   await see("Bring back 1 deleted item.");
+  await see("It is not known whether the time to live will delete");
   await intercept("ReplaceItem", async (route) => {
     await route.fetch();
     assert.deepEqual(await stored("gone"), product("gone", 6, 10));
@@ -249,8 +251,8 @@ async function emptiesATableAndImportsItsDownload() {
   await see("No items yet");
   const [{ Table: after }, { BackupSummaries }] = [await dynamodb("DescribeTable"), await dynamodb("ListBackups")];
   assert.deepEqual([after.TableId, after.LatestStreamArn, after.GlobalSecondaryIndexes.length], [before.TableId, before.LatestStreamArn, 1]);
-  assert.equal(BackupSummaries.length, 1);
-  assert.equal((await dynamodb("DescribeBackup", BackupSummaries[0])).SourceItemCount, 4);
+  const backups = await Promise.all(BackupSummaries.map((it) => dynamodb("DescribeBackup", it)));
+  assert.deepEqual(backups.map((it) => it.SourceItemCount).sort(), [1, 4]);
 
   for (const [name, content] of Object.entries(files)) {
     await put(product("tea", 1, 1));
@@ -319,6 +321,10 @@ async function restoresADeletedTable() {
   await click("Restore");
   await page.locator(".facts").getByText("active").waitFor();
   assert.deepEqual(await scan(), items);
+  const warned = { Table: { ...(await dynamodb("DescribeTable")).Table, RestoreSummary: { WarningMessage: MARKUP } } };
+  await page.route("**/DescribeTable", (route) => route.fulfill({ json: warned }));
+  await see(`The restore has a warning: ${MARKUP}`);
+  await page.unroute("**/DescribeTable");
   await press("Change point-in-time recovery");
   await click("Turn on");
   await row(/^shop on 2\d+-/).waitFor();
