@@ -173,6 +173,7 @@ async fn without_catalogue(
     cause: &backup::Error,
 ) -> Result<Option<String>, Error> {
     let repository = repository(admin)?;
+    let restored = present(admin).restored;
     let mut names = Vec::new();
     for table in lacking_tables(admin, cluster).await? {
         let mut info = None;
@@ -182,7 +183,11 @@ async fn without_catalogue(
                 info = repository.folder(newest).described().await?;
             }
         }
-        names.push(info.map_or(table.to_string(), |it| it.table.name.to_string()));
+        match info.map(|it| it.table.name) {
+            Some(name) if restored.contains(&name) => {}
+            Some(name) => names.push(name.to_string()),
+            None => names.push(table.to_string()),
+        }
     }
     Ok((!names.is_empty()).then(|| {
         format!(

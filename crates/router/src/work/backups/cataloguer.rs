@@ -247,7 +247,7 @@ impl Writer<'_> {
         }
 
         if let Some(damage) = damage.filter(|_| base.is_none()) {
-            check_replaceable(admin, cluster, &damage).await?;
+            check_replaceable(admin, cluster, &own, &damage).await?;
         }
 
         let nothing = Contents::default();
@@ -379,19 +379,22 @@ async fn former_tables(
     Ok(tables)
 }
 
-/// Fails if a damaged catalogue may have listed a lost table. A new one would call that table deleted.
+/// Fails if a damaged catalogue may have listed something that is lost. A new one would call a lost
+/// table deleted, and hide that ZooKeeper has lost the triggers.
 async fn check_replaceable(
     admin: &BackupAdmin,
     cluster: ClusterId,
+    own: &OwnIds,
     damage: &backup::Error,
 ) -> Result<(), Error> {
-    if absent::lacking_tables(admin, cluster).await?.is_empty() || mutant!(DamagedCatalogueReplaced)
-    {
+    let lacks_nothing =
+        !own.ids.is_empty() && absent::lacking_tables(admin, cluster).await?.is_empty();
+    if lacks_nothing || mutant!(DamagedCatalogueReplaced) {
         return Ok(());
     }
     Err(Error::Delayed(format!(
-        "{damage}. Restore those tables that are only in the backup store and that you need. Then run \
-         `minidynamo backup delete --path {}`",
+        "{damage}. Restore those tables that are only in the backup store and that you need, and create \
+         the triggers that are missing. Then run `minidynamo backup delete --path {}`",
         catalogue::path(cluster)
     )))
 }

@@ -248,6 +248,25 @@ async fn a_damaged_catalogue_stays_and_the_status_names_the_tables_that_may_be_l
     eventually("the notice ends", async || !site.says(&named).await).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_catalogue_stays_if_zookeeper_may_have_lost_triggers() {
+    let site = Site::start("a").await;
+    site.back_up().await;
+    site.until_catalogue_has('a').await;
+    let path = backup::catalogue::path(site.only_archive().await.id.cluster);
+    let store = Arc::clone(&site.store);
+    let session = site.things.cluster.store.session();
+    let lose_both = async |_: &mut _| {
+        store.write(&path, "{").await;
+        let record = Node::Catalogue.path();
+        session.delete(&record, ANY_VERSION).await.unwrap();
+    };
+    let site = site.restart(lose_both).await;
+    site.until_said("create the triggers that are missing")
+        .await;
+    assert_eq!(site.content(&path).await, "{");
+}
+
 #[cfg(feature = "mutants")]
 #[test]
 fn a_replaced_catalogue_is_noticed() {
