@@ -145,7 +145,7 @@ pub struct NewJob {
     pub encryption: Option<BucketEncryption>,
     pub period: Option<WantedPeriod>,
     /// The history that `BeginChanges` names in place of a table.
-    pub history: Option<BackupArn>,
+    pub history: Option<Box<BackupArn>>,
     pub is_csv: bool,
     pub is_wide: bool,
     /// The level that the cluster needs for it, apart from its [options](Self::has_options).

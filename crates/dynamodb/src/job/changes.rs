@@ -41,7 +41,7 @@ impl NewJob {
                 may_be_short: true,
             }),
             arn: Some(table.to_string()),
-            history,
+            history: history.map(Box::new),
             ..Self::new(Kind::Export, table, level)
         })
     }

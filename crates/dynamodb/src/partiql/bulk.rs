@@ -120,8 +120,10 @@ impl BulkStatement {
     /// The paths from which it computes new values.
     fn read(&self) -> Vec<Path> {
         let read = self.update_ops().filter_map(|op| match op {
-            Op::Attribute(path) | Op::IfNotExists(path) => Some(path),
-            Op::AddTo(path) | Op::DeleteFrom(path) => Some(path),
+            Op::Attribute(path)
+            | Op::IfNotExists(path)
+            | Op::AddTo(path)
+            | Op::DeleteFrom(path) => Some(path),
             // A change at a position keeps the rest of its list.
             Op::Set(path) | Op::Remove(path) if paths::without_positions(path) != *path => {
                 Some(path)
@@ -274,7 +276,9 @@ mod tests {
 
     fn parse(text: &str) -> Result<BulkStatement, Error> {
         let marks = text.matches('?').count();
-        let parameters = Vec::from_iter((0..marks).map(|it| json!({ "N": it.to_string() })));
+        let parameters: Vec<_> = (0..marks)
+            .map(|it| json!({ "N": it.to_string() }))
+            .collect();
         let request = json!({ "Statement": text, "Parameters": (marks > 0).then_some(parameters) });
         BulkStatement::parse(&Json::parse(request.to_string().as_bytes()).unwrap())
     }
@@ -340,7 +344,7 @@ mod tests {
             ("REMOVE m.list[0].a", "m.list", true),
         ] {
             let statement = parse(&format!("UPDATE shop {changes}")).unwrap();
-            let texts = Vec::from_iter(statement.checked().iter().map(paths::text));
+            let texts: Vec<_> = statement.checked().iter().map(paths::text).collect();
             assert_eq!(texts.join(" "), checked);
             assert_eq!(statement.reads_what_it_sets(), reads_itself, "{changes}");
         }
@@ -379,10 +383,9 @@ mod tests {
             let statement = parse(&format!("DELETE FROM shop WHERE {condition}")).unwrap();
             let queries = statement.queries(&schema());
             let expressions = queries.as_ref().map(|all| {
-                Vec::from_iter(
-                    all.iter()
-                        .map(|it| it["KeyConditionExpression"].as_str().unwrap()),
-                )
+                all.iter()
+                    .map(|it| it["KeyConditionExpression"].as_str().unwrap())
+                    .collect::<Vec<_>>()
             });
             assert_eq!(expressions, expected, "{condition}");
         }

@@ -104,7 +104,7 @@ impl Patch {
         if let Some(filter) = &self.filter {
             require(filter.program().0.clone());
         }
-        let mut is_unfinished = Vec::from_iter(self.changed.iter().flat_map(is_wanted));
+        let mut is_unfinished: Vec<_> = self.changed.iter().flat_map(is_wanted).collect();
         is_unfinished.extend(self.changed.iter().skip(1).map(|_| Op::And));
         is_unfinished.push(Op::Not);
         require(is_unfinished);
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn the_programs_do_what_the_router_predicts() {
         let images = images();
-        let items = Vec::from_iter(images.iter().map(item));
+        let items: Vec<_> = images.iter().map(item).collect();
         for (mut request, overwrites) in [
             (json!({"Paths": ["a", "m.b"]}), false),
             (json!({"Paths": ["a", "m.b"]}), true),

@@ -66,7 +66,7 @@ pub fn text(path: &Path) -> String {
             name.clone()
         }
     };
-    Vec::from_iter(names(path).map(quoted)).join(".")
+    names(path).map(quoted).collect::<Vec<_>>().join(".")
 }
 
 /// The names up to the first list position.
@@ -148,7 +148,7 @@ fn add_differences(
     found: &mut Vec<Path>,
 ) {
     let empty = Attributes::new();
-    for name in BTreeSet::from_iter(first.keys().chain(second.keys())) {
+    for name in first.keys().chain(second.keys()).collect::<BTreeSet<_>>() {
         if first.get(name) == second.get(name) {
             continue;
         }
@@ -190,7 +190,7 @@ mod tests {
             (r#""""[0]""#, &[r#""[0]"#], r#""""[0]""#),
         ] {
             let path = parse(given).unwrap();
-            assert_eq!(Vec::from_iter(names(&path)), names_in_it);
+            assert_eq!(names(&path).collect::<Vec<_>>(), names_in_it);
             assert_eq!(text(&path), written);
         }
         let too_deep = ["a"; limits::MAX_DEPTH + 1].join(".");
@@ -214,7 +214,7 @@ mod tests {
               'new':{'M':{'x':{'NULL':true}}}}",
         );
         let found = differences(&first, &second);
-        let texts = |paths: &[Path]| Vec::from_iter(paths.iter().map(text));
+        let texts = |paths: &[Path]| paths.iter().map(text).collect::<Vec<_>>();
         assert_eq!(texts(&found), ["both.a", "list", "new", "new.x"]);
         assert_eq!(texts(&outermost(found)), ["both.a", "list", "new"]);
     }

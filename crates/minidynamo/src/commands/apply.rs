@@ -1,4 +1,4 @@
-//! `apply TABLE PATH…`: the [writer](super::writer) takes each line from its old image to its new one.
+//! `apply TABLE PATH…`: the writer takes each line from its old image to its new one.
 
 use std::path::PathBuf;
 

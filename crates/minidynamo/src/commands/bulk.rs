@@ -1,7 +1,7 @@
 //! `bulk STATEMENT`
 //!
-//! The command [reads](read) the items, evaluates the statement for each, and saves the results as
-//! the lines of a plan. The [writer](super::writer) then writes them. The plan is [saved](saved)
+//! The command reads the items, evaluates the statement for each, and saves the results as
+//! the lines of a plan. The writer then writes them. The plan is saved
 //! before the first write. So a later run goes on with the same lines, and never evaluates the
 //! statement for an item that has changed through it.
 
@@ -206,8 +206,8 @@ impl<'a> Run<'a> {
         // Only a plan that goes on may find files of its own.
         NewFile::refuse_existing("--file", self.args.file.as_deref())?;
         NewFile::refuse_existing("--conflicts", self.args.options.conflicts.as_deref())?;
-        let planned = read::plan(self.context, &self.target, &self.statement, file);
-        let plan = planned.await.map_err(not_begun)?;
+        let plan = read::plan(self.context, &self.target, &self.statement, file);
+        let plan = plan.await.map_err(not_begun)?;
         if !plan.preview.warnings.is_empty() && !self.args.allow_unknown_names {
             return Err(not_begun(Failure::usage(format!(
                 "{}; if you mean that, add --allow-unknown-names",

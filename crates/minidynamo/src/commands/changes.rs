@@ -1,7 +1,7 @@
 //! `changes TABLE --from TIME --until TIME`
 //!
 //! A job in the cluster finds the changed items. The command waits for it, collects its pages, ends
-//! it, and prints the [list](list). Any router serves any page, and only whole pages are taken. So a
+//! it, and prints the list. Any router serves any page, and only whole pages are taken. So a
 //! repeated call gives no line twice.
 
 mod conditions;

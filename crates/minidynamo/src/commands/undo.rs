@@ -1,4 +1,4 @@
-//! `undo TABLE PATH`: the [writer](super::writer) takes each line from its new image to its old one.
+//! `undo TABLE PATH`: the writer takes each line from its new image to its old one.
 
 use std::path::PathBuf;
 use std::slice;

@@ -6,7 +6,7 @@
 //!
 //! 1. The command checks or computes all lines, and copies them to a private file, the [`plan`].
 //! 2. It shows the [`preview`], and asks.
-//! 3. It [`write`]s each line of the plan with a conditional [`call`]. So it writes exactly what it
+//! 3. It [writes](mod@write) each line of the plan with a conditional [`call`]. So it writes exactly what it
 //!    has shown, and holds only the items of its running calls.
 //!
 //! Values can't show that a client has deleted a restored item again. So the [`journal`] notes each

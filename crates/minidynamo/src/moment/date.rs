@@ -74,11 +74,14 @@ fn with_offset(text: &str) -> Option<String> {
         .filter(|_| text.ends_with(')'))
         .map_or(text, |(date, _)| date);
     let is_offset = |word: &str| word.len() == 5 && word.starts_with(['+', '-']);
-    let mut words = Vec::from_iter(text.split_whitespace().map(|word| {
-        word.strip_prefix("GMT")
-            .filter(|it| is_offset(it))
-            .unwrap_or(word)
-    }));
+    let mut words: Vec<_> = text
+        .split_whitespace()
+        .map(|word| {
+            word.strip_prefix("GMT")
+                .filter(|it| is_offset(it))
+                .unwrap_or(word)
+        })
+        .collect();
     // Go: `+0100 CET`.
     if let [.., offset, name] = words[..]
         && is_offset(offset)

@@ -1,6 +1,7 @@
 //! `changes`, `undo` and `bulk` survive kills, and overwrite no later write.
 
 mod lossy;
+mod plans;
 mod shop;
 
 use std::collections::BTreeMap;
@@ -15,7 +16,7 @@ use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 use self::lossy::Lossy;
-use crate::support::{Cluster, ClusterOptions, Output, binary, eventually};
+use crate::support::{Cluster, ClusterOptions, Directory, Output, binary, eventually};
 
 const WITHIN: Duration = Duration::from_secs(90);
 const ITEMS: usize = 300;
@@ -78,14 +79,14 @@ async fn wait_until_undone(client: &Client, id: usize) {
     .await;
 }
 
-fn spawn(cluster: &Cluster, routers: &[String], arguments: &[&str]) -> Child {
+fn spawn(directory: &Directory, routers: &[String], arguments: &[&str]) -> Child {
     let mut command = Command::new(binary());
     command
         .args(["--output=json", "--router", &routers.join(",")])
         .args(arguments);
     command
-        .current_dir(cluster.directory.path())
-        .env("XDG_STATE_HOME", cluster.directory.path())
+        .current_dir(directory.path())
+        .env("XDG_STATE_HOME", directory.path())
         .kill_on_drop(true);
     command
         .stdin(Stdio::null())
@@ -160,7 +161,7 @@ async fn save_changes(cluster: &Cluster, routers: &[String], from: &str) -> Vec<
         "--until=now",
         "--file=bad.jsonl",
     ];
-    finish(spawn(cluster, routers, &arguments), 0).await;
+    finish(spawn(&cluster.directory, routers, &arguments), 0).await;
     let text = fs::read_to_string(cluster.directory.path().join("bad.jsonl")).unwrap();
     text.lines().map(id_in).collect()
 }
@@ -180,7 +181,11 @@ async fn undo_beside_writers_and_kills_keeps_later_writes_and_a_second_run_chang
     let ids = save_changes(&cluster, &lossy.addresses, &from).await;
     assert_eq!(ids.len(), ITEMS);
     let undo = |cluster: &Cluster, more: &[&str]| {
-        spawn(cluster, &routers, &[&["undo", "orders"], more].concat())
+        spawn(
+            &cluster.directory,
+            &routers,
+            &[&["undo", "orders"], more].concat(),
+        )
     };
     finish(undo(&cluster, &["bad.jsonl"]), 2).await;
 

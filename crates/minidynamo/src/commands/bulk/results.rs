@@ -108,7 +108,7 @@ impl Results {
                         self.conflicts.add(&change.line())?;
                     }
                     Fate::NotWritten if extent == Extent::All => {
-                        self.conflicts.add(&change.line())?
+                        self.conflicts.add(&change.line())?;
                     }
                     Fate::NotWritten => {}
                 }

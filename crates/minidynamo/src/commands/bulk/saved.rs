@@ -111,7 +111,10 @@ impl Folder {
     pub(super) fn of(identity: &Value, is_dry: bool) -> Result<Option<Self>, Failure> {
         let hash = digest(&SHA256, identity.to_string().as_bytes());
         let bytes = hash.as_ref().iter().take(ID_DIGITS / 2);
-        let id = Vec::from_iter(bytes.map(|it| format!("{it:02x}"))).concat();
+        let id = bytes
+            .map(|it| format!("{it:02x}"))
+            .collect::<Vec<_>>()
+            .concat();
         if is_dry {
             let path = state_directory::path().map(|it| it.join(PLANS).join(&id));
             return path

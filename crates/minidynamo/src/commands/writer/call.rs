@@ -3,7 +3,10 @@
 //! After an unknown outcome, a write is sent again only with the same identity. So its shard applies
 //! it once, and returns the outcome of the first attempt. Each new identity is in the journal first.
 
+use std::collections::BTreeSet;
+
 use client::Reason;
+use dynamodb::partiql::BulkStatement;
 use dynamodb::replace::{Outcome, Response, paths};
 use items::{EncodedItem, Path};
 use serde_json::{Value, json};
@@ -180,7 +183,10 @@ impl Writer<'_> {
         let mut expected = change.expected(direction).cloned();
         let mut wanted = change.wanted(direction).cloned();
         if let Some(changed) = &change.paths {
-            let checked = self.statement.map(|it| it.checked()).unwrap_or_default();
+            let checked = self
+                .statement
+                .map(BulkStatement::checked)
+                .unwrap_or_default();
             if let Some(statement) = self.statement {
                 members["CheckedPaths"] = texts(&checked);
                 members["Condition"] = statement.condition()["Condition"].clone();
@@ -221,7 +227,7 @@ fn texts(all: &[Path]) -> Value {
 
 /// The attributes of an item in which these paths lie.
 fn only<'a>(item: &EncodedItem, paths: impl Iterator<Item = &'a Path>) -> EncodedItem {
-    let names: std::collections::BTreeSet<_> = paths.map(|it| it.attribute.as_str()).collect();
+    let names: BTreeSet<_> = paths.map(|it| it.attribute.as_str()).collect();
     EncodedItem::of_values(item.iter().filter(|(name, _)| names.contains(name)))
 }
 

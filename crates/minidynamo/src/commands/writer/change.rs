@@ -162,7 +162,7 @@ impl Change {
         let mut metadata = self.metadata.clone();
         if let Some(chosen) = &self.paths {
             let texts = chosen.iter().map(|it| json!({ "S": paths::text(it) }));
-            metadata["Paths"] = json!({ "L": Vec::from_iter(texts) });
+            metadata["Paths"] = json!({ "L": texts.collect::<Vec<_>>() });
         }
         let mut line = format!(r#"{{"Metadata":{metadata}"#);
         add_item(&mut line, "Keys", Some(&self.keys));

@@ -1,7 +1,7 @@
 //! Checks a line of the input against the table and the command.
 
 use dynamodb::json::Json;
-use items::KeySchema;
+use items::{EncodedItem, KeySchema};
 use model::limits::MAX_ITEM_BYTES;
 use serde_json::Value;
 use transfer::changes::{BOTH_IMAGES, Export, NEW_IMAGE};
@@ -96,7 +96,7 @@ impl Checker<'_> {
         let event = change.metadata["EventName"]["S"].as_str();
         let has_lost_old = matches!(event, Some("MODIFY" | "REMOVE")) && change.old.is_none();
         let has_lost_new = matches!(event, Some("INSERT" | "MODIFY")) && change.new.is_none();
-        let wanted_size = change.wanted(self.direction).map_or(0, |it| it.size());
+        let wanted_size = change.wanted(self.direction).map_or(0, EncodedItem::size);
         let problem = match self.direction {
             Direction::Backward if has_lost_old => {
                 "it has lost its OldImage, so its item would be deleted"

@@ -46,15 +46,15 @@ pub(super) fn read(
     for (number, input) in (0_u32..).zip(&inputs) {
         let mut add = |text: &str| {
             bar.inc(1);
-            let checked = checker
+            let line = checker
                 .check(text, input.export.as_ref())
                 .map_err(Stop::Line)?;
-            lists.add(checked.list_length);
+            lists.add(line.list_length);
             if is_folded {
-                return seen.fold(number, checked.change, checker);
+                return seen.fold(number, line.change, checker);
             }
-            seen.add(number, &checked.change, None)?;
-            take(checked.change)
+            seen.add(number, &line.change, None)?;
+            take(line.change)
         };
         let mut other = None;
         let read = input.read(&mut |_, _, text| match add(text) {
@@ -100,8 +100,8 @@ fn find(paths: &[PathBuf], checker: &Checker<'_>) -> Result<Vec<Changes>, Failur
     }
     for (name, input) in &inputs {
         if let Some(export) = &input.export {
-            let checked = checker.check_view(&export.view);
-            checked.map_err(|problem| Failure::usage(format!("{name}: {problem}")))?;
+            let taken = checker.check_view(&export.view);
+            taken.map_err(|problem| Failure::usage(format!("{name}: {problem}")))?;
         }
     }
     Ok(inputs.into_iter().map(|(_, input)| input).collect())

@@ -58,14 +58,10 @@ impl NewFile {
         flag: &'static str,
         given: Option<&Path>,
     ) -> Result<Self, Failure> {
-        let path = match given {
-            Some(path) => path.to_owned(),
-            None => {
-                // The table may be given by its ARN.
-                let name = table.rsplit('/').next().unwrap_or(table);
-                format!("{name:.MAX_NAME_CHARACTERS$}-{kind}.jsonl").into()
-            }
-        };
+        // The table may be given by its ARN.
+        let name = table.rsplit('/').next().unwrap_or(table);
+        let default = format!("{name:.MAX_NAME_CHARACTERS$}-{kind}.jsonl");
+        let path = given.unwrap_or(Path::new(&default)).to_owned();
         tempfile::tempfile_in(folder_of(&path)).map_err(|error| unwritable(&path, flag, &error))?;
         Ok(Self {
             path: Some(path),

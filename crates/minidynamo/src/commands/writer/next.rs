@@ -53,7 +53,7 @@ impl NextCommand {
 
     pub(in crate::commands) fn text(&self) -> String {
         let words = self.words.iter().chain(&self.connection);
-        Vec::from_iter(words.map(|it| word(it))).join(" ")
+        words.map(|it| word(it)).collect::<Vec<_>>().join(" ")
     }
 }
 

@@ -101,8 +101,9 @@ impl Preview {
         let mut all = Vec::from_iter(&self.attributes);
         all.sort_by_key(|(_, lines)| Reverse(**lines));
         let first = all.iter().take(MAX_SHOWN_ATTRIBUTES);
-        let mut parts =
-            Vec::from_iter(first.map(|(name, lines)| format!("{} {lines}", shown(name))));
+        let mut parts: Vec<_> = first
+            .map(|(name, lines)| format!("{} {lines}", shown(name)))
+            .collect();
         if all.len() > MAX_SHOWN_ATTRIBUTES {
             parts.push("and more".to_owned());
         }

@@ -66,7 +66,11 @@ fn change(id: u32, old: &str, new: &str) -> Value {
 }
 
 fn text_of(lines: &[Value]) -> String {
-    Vec::from_iter(lines.iter().map(Value::to_string)).join("\n")
+    lines
+        .iter()
+        .map(Value::to_string)
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 fn read_path(path: &Path) -> Result<Plan, Failure> {

@@ -59,7 +59,7 @@ async fn stored(client: &Client) -> Vec<Product> {
         count: field(item, "n"),
     };
     let items = page["Items"].as_array().unwrap().iter();
-    let by_id = BTreeMap::from_iter(items.map(|it| (field(it, "id"), product(it))));
+    let by_id: BTreeMap<_, _> = items.map(|it| (field(it, "id"), product(it))).collect();
     by_id.into_values().collect()
 }
 
@@ -107,7 +107,7 @@ impl Shop {
             stock: 100,
             count: 0,
         };
-        let model = Vec::from_iter((0..).map(product).take(PRODUCTS));
+        let model: Vec<_> = (0..).map(product).take(PRODUCTS).collect();
         create_table(&client).await;
         put_all(&client, &model).await;
         Self {
@@ -129,13 +129,17 @@ impl Shop {
             }
         };
         let command = async {
-            let mut arguments = Vec::from_iter(first.iter().map(|it| (*it).to_owned()));
+            let mut arguments: Vec<_> = first.iter().map(|it| (*it).to_owned()).collect();
             for kill in 1.. {
                 let words = arguments
                     .iter()
                     .map(String::as_str)
                     .chain(["--yes", "--rate=300"]);
-                let mut child = spawn(&self.cluster, &self.lossy.addresses, &Vec::from_iter(words));
+                let mut child = spawn(
+                    &self.cluster.directory,
+                    &self.lossy.addresses,
+                    &words.collect::<Vec<_>>(),
+                );
                 if kill % 10 == 5 {
                     self.lossy.after(10).await;
                     self.cluster.routers[self.dice.random_range(0..2)].kill();
@@ -184,7 +188,11 @@ impl Shop {
 async fn every_bad_price_goes_and_every_good_write_stays() {
     let mut shop = Shop::open().await;
     let from = begin_history(&shop.cluster).await;
-    let spoilt = Vec::from_iter(shop.model.iter().map(|it| Product { price: 0, ..*it }));
+    let spoilt: Vec<_> = shop
+        .model
+        .iter()
+        .map(|it| Product { price: 0, ..*it })
+        .collect();
     put_all(&shop.client, &spoilt).await;
     for _ in 0..100 {
         trade(&shop.client, &mut shop.model, &mut shop.dice).await;
@@ -198,7 +206,11 @@ async fn every_bad_price_goes_and_every_good_write_stays() {
         "--new=price = 0",
         "--file=bad.jsonl",
     ];
-    finish(spawn(&shop.cluster, &shop.lossy.addresses, &changes), 0).await;
+    finish(
+        spawn(&shop.cluster.directory, &shop.lossy.addresses, &changes),
+        0,
+    )
+    .await;
 
     let result = shop
         .run_with_kills(&["undo", "orders", "bad.jsonl", "--attribute=price"], 20)

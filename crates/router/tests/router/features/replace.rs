@@ -32,7 +32,7 @@ impl Things {
     /// A patch that makes `v` good. `unchanged` more paths are absent from both images.
     async fn patch(&self, unchanged: usize) -> Value {
         let more = (0..unchanged).map(|it| format!("absent{it}"));
-        let paths = json!({"Paths": Vec::from_iter(more.chain(["v".to_owned()]))});
+        let paths = json!({"Paths": more.chain(["v".to_owned()]).collect::<Vec<_>>()});
         merged(self.replacement(BAD, GOOD).await, &paths)
     }
 

@@ -49,10 +49,10 @@ fn each_line_gets_the_chosen_paths_that_differ() {
             .lines()
             .unwrap()
             .map(|line| match line.unwrap().change.paths {
-                Some(chosen) => Vec::from_iter(chosen.iter().map(paths::text)).join(" "),
+                Some(chosen) => chosen.iter().map(paths::text).collect::<Vec<_>>().join(" "),
                 None => "whole".to_owned(),
             });
-        assert_eq!(Vec::from_iter(chosen), expected, "{named:?}");
+        assert_eq!(chosen.collect::<Vec<_>>(), expected, "{named:?}");
         assert_eq!(plan.preview.unaffected, left_out, "{named:?}");
     }
 }

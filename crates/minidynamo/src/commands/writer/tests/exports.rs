@@ -13,9 +13,9 @@ fn export(bucket: &Path, hours: [u32; 2], view: &str, changes: &[Value]) -> Path
         line["Metadata"] = json!({});
         line
     };
-    let content = gzip(&text_of(&Vec::from_iter(
-        changes.iter().map(without_metadata),
-    )));
+    let content = gzip(&text_of(
+        &changes.iter().map(without_metadata).collect::<Vec<_>>(),
+    ));
     let count = changes.len() as u64;
     let listed = DataFile::new(".", &ExportOptions::default(), &content, count);
     fs::create_dir_all(bucket.join("data")).unwrap();
@@ -41,7 +41,7 @@ fn apply(inputs: &[&PathBuf], overwrite: bool) -> Result<Plan, Failure> {
         overwrite,
         ..FileOptions::default()
     };
-    let inputs = Vec::from_iter(inputs.iter().copied().cloned());
+    let inputs: Vec<_> = inputs.iter().copied().cloned().collect();
     read_plan(Verb::Apply, &inputs, &target(), &options)
 }
 
@@ -74,11 +74,10 @@ fn exports_are_folded_into_the_first_old_image_and_the_last_new_one() {
         ],
     );
     let folded = lines(apply(&[&third, &first, &second], false));
-    let folded = Vec::from_iter(
-        folded
-            .iter()
-            .map(|it| serde_json::from_str::<Value>(it).unwrap()),
-    );
+    let folded: Vec<_> = folded
+        .iter()
+        .map(|it| serde_json::from_str::<Value>(it).unwrap())
+        .collect();
     assert_eq!(folded, [change(1, "a=1", "a=3"), change(3, "a=1", "a=7")]);
 
     let twice = export([4, 5], &[change(1, "a=3", "a=4"), change(1, "a=4", "a=5")]);
