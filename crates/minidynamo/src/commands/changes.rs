@@ -1,8 +1,11 @@
 //! `changes TABLE --from TIME --until TIME`
 //!
-//! A job in the cluster finds the changed items. The command waits for it, collects its pages, ends
-//! it, and prints the list. Any router serves any page, and only whole pages are taken. So a
-//! repeated call gives no line twice.
+//! A job in the cluster finds the changed items. The command waits for it, prints its pages, and
+//! ends it. Any router serves any page, and only whole pages are printed. So a repeated call prints
+//! no line twice.
+//!
+//! Each line names the number of lines, so that `undo` notices a list that was cut off. The command
+//! reads the pages twice for that, because it may have no disk to keep them on.
 
 mod conditions;
 mod job;
@@ -13,6 +16,7 @@ use std::path::PathBuf;
 use std::pin::pin;
 use std::time::Duration;
 
+use futures::TryStreamExt as _;
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
@@ -22,6 +26,7 @@ use self::conditions::Conditions;
 use self::job::Job;
 use self::line::{Counts, Line};
 use self::list::List;
+use super::backup::wait;
 use super::{Context, repeat};
 use crate::failure::Failure;
 use crate::output::units::grouped;
@@ -100,26 +105,23 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
             return Err(incomplete(failure));
         }
     };
-    let collected = tokio::select! {
-        collected = collect(&job, &mut conditions, &mut list) => collected,
-        failure = &mut interrupted => Err(failure),
+    let printed = tokio::select! {
+        printed = count_and_print(&job, &mut conditions, &mut list) => printed,
+        failure = interrupted => Err(failure),
         never = job.keep_lease() => match never {},
     };
     let _ = timeout(END_TIMEOUT, job.end()).await;
-    let found = collected.map_err(incomplete)?;
-    let is_delivered = tokio::select! {
-        delivered = list.deliver() => delivered,
-        failure = interrupted => Err(failure),
+    let Some(found) = printed.map_err(incomplete)? else {
+        return Ok(());
     };
-    if is_delivered.map_err(incomplete)? {
-        output::remark(&summary(
-            &args.table,
-            &job,
-            &found,
-            &conditions,
-            context.json(),
-        ));
-    }
+    list.finish().map_err(incomplete)?;
+    output::remark(&summary(
+        &args.table,
+        &job,
+        &found,
+        &conditions,
+        context.json(),
+    ));
     Ok(())
 }
 
@@ -184,32 +186,56 @@ struct Found {
     matching: Counts,
 }
 
-/// Adds the lines that match to the list.
-async fn collect(
+/// Returns `None` if the reader has closed the pipe.
+async fn count_and_print(
     job: &Job<'_>,
     conditions: &mut Conditions,
     list: &mut List,
-) -> Result<Found, Failure> {
+) -> Result<Option<Found>, Failure> {
     job.wait_until_ready().await?;
+    let found = count(job, conditions).await?;
+    let length = found.matching.total();
+    if length == 0 {
+        return Ok(Some(found));
+    }
+    let bar = if list.goes_to_a_file() {
+        wait::bar("lines")
+    } else {
+        ProgressBar::hidden()
+    };
+    bar.set_length(length);
+    let mut pages = pin!(job.pages());
+    while let Some(changes) = pages.try_next().await? {
+        let mut text = String::new();
+        for change in &changes {
+            if conditions.matches(&repeat::parse(change.get().as_bytes())?)? {
+                text.push_str(&line::with_count(change.get(), length)?);
+                text.push('\n');
+                bar.inc(1);
+            }
+        }
+        if !list.add(text).await? {
+            return Ok(None);
+        }
+    }
+    Ok(Some(found))
+}
+
+async fn count(job: &Job<'_>, conditions: &mut Conditions) -> Result<Found, Failure> {
     let bar = ProgressBar::new_spinner();
     let mut found = Found::default();
-    let mut token = None;
-    loop {
-        let page = job.page(token.as_deref()).await?;
-        for change in &page.changes {
+    let mut pages = pin!(job.pages());
+    while let Some(changes) = pages.try_next().await? {
+        for change in &changes {
             let line: Line<'_> = repeat::parse(change.get().as_bytes())?;
             found.all += 1;
             if conditions.matches(&line)? {
                 found.matching.add(line.kind());
-                list.add(change.get())?;
             }
         }
         bar.set_message(found.matching.to_string());
-        token = page.next_token;
-        if token.is_none() {
-            return Ok(found);
-        }
     }
+    Ok(found)
 }
 
 #[cfg(test)]

@@ -163,6 +163,8 @@ async fn save_changes(cluster: &Cluster, routers: &[String], from: &str) -> Vec<
     ];
     finish(spawn(&cluster.directory, routers, &arguments), 0).await;
     let text = fs::read_to_string(cluster.directory.path().join("bad.jsonl")).unwrap();
+    let count = format!(r#""LineCount":{{"N":"{ITEMS}"}}"#);
+    assert!(text.lines().all(|line| line.contains(&count)));
     text.lines().map(id_in).collect()
 }
 

@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use client::Reason;
+use futures::{Stream, stream};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::value::RawValue;
@@ -29,9 +30,9 @@ pub(super) struct Job<'a> {
 /// It may be empty although more pages follow.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(super) struct Page {
-    pub(super) changes: Vec<Box<RawValue>>,
-    pub(super) next_token: Option<String>,
+struct Page {
+    changes: Vec<Box<RawValue>>,
+    next_token: Option<String>,
 }
 
 impl<'a> Job<'a> {
@@ -77,9 +78,21 @@ impl<'a> Job<'a> {
         ready.await.map(drop).map_err(repeat::explain)
     }
 
-    pub(super) async fn page(&self, token: Option<&str>) -> Result<Page, Failure> {
-        let request = json!({ "TableName": self.table, "ChangesId": self.id, "NextToken": token });
-        call(self.context, "GetChanges", &request).await
+    /// The lines of each page, from the first one on.
+    pub(super) fn pages(&self) -> impl Stream<Item = Result<Vec<Box<RawValue>>, Failure>> {
+        let first = json!({ "TableName": self.table, "ChangesId": self.id });
+        let context = self.context;
+        stream::try_unfold(Some(first), move |request| async move {
+            let Some(mut request) = request else {
+                return Ok(None);
+            };
+            let page: Page = call(context, "GetChanges", &request).await?;
+            let next = page.next_token.map(|token| {
+                request["NextToken"] = token.into();
+                request
+            });
+            Ok(Some((page.changes, next)))
+        })
     }
 
     /// Ignores errors. If the lease has ended, the next page fails.
@@ -105,7 +118,7 @@ impl<'a> Job<'a> {
 /// The router's errors have DynamoDB's texts, which name none of our commands.
 fn with_cure(failure: Failure, table: &str) -> Failure {
     let is_history = table.contains("/backup/");
-    if is_history && failure.message.contains("'tableName'") {
+    if is_history && failure.message.contains("'TableName'") {
         return repeat::too_old();
     }
     if failure.message.contains("recovery is not enabled") {
@@ -128,4 +141,23 @@ async fn call<T: DeserializeOwned>(
     let limit = context.admin_timeout;
     let client = context.client.with_timeout(limit);
     repeat::parse(&repeat::call(&client, limit, operation, &request.to_string()).await?)
+}
+
+#[cfg(test)]
+mod tests {
+    use dynamodb::json::Json;
+    use dynamodb::read::GetItem;
+
+    use super::*;
+
+    #[test]
+    fn a_router_that_takes_no_history_as_a_name_needs_an_upgrade() {
+        let arn = "arn:aws:dynamodb:local:000000000000:table/shop/backup/01799088931620-0db4bc10";
+        let request = json!({ "TableName": arn, "Key": {} }).to_string();
+        let refusal = GetItem::parse(&Json::parse(request.as_bytes()).unwrap()).unwrap_err();
+        assert_eq!(
+            with_cure(Failure::usage(refusal.message), arn),
+            repeat::too_old()
+        );
+    }
 }

@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
+use crate::failure::Failure;
 use crate::output::units::count;
 
 /// Its items stay text. A missing image means "no item".
@@ -30,6 +31,14 @@ pub(crate) struct Counts {
     inserts: u64,
     updates: u64,
     deletes: u64,
+}
+
+/// The text of a line, with the length of its list in its `Metadata`.
+pub(super) fn with_count(text: &str, count: u64) -> Result<String, Failure> {
+    const START: &str = r#"{"Metadata":{"#;
+    let lacking = || Failure::new("can't read the router's answer: a line lacks its Metadata");
+    let rest = text.strip_prefix(START).ok_or_else(lacking)?;
+    Ok(format!(r#"{START}"LineCount":{{"N":"{count}"}},{rest}"#))
 }
 
 impl Line<'_> {

@@ -1,126 +1,89 @@
-//! The list that `changes` prints.
-//!
-//! Each line names the number of lines, so that `undo` notices a list that was cut off. That number
-//! is known last, so the lines wait in a temporary file.
+//! Where the lines of `changes` go: to standard output, or to a file that appears when it is whole.
 
-use std::fs::File;
-use std::io::{self, BufRead as _, BufReader, BufWriter, Seek as _, Write};
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
 use tokio::sync::oneshot;
 
 use crate::commands::writer::new_file::folder_of;
-use crate::commands::writer::plan::unusable_copy;
 use crate::failure::Failure;
 use crate::output;
 
-const LINE_START: &str = r#"{"Metadata":{"#;
-/// Standard output gets whole lines, about this many bytes at a time.
-const CHUNK_BYTES: usize = 64 << 10;
-
-pub(super) struct List {
-    /// The lines without [`LINE_START`].
-    waiting: BufWriter<File>,
-    length: u64,
-    /// `None`: standard output.
-    file: Option<PathBuf>,
+pub(super) enum List {
+    StandardOutput,
+    File {
+        path: PathBuf,
+        /// It is removed unless the list is finished.
+        temporary: NamedTempFile,
+    },
 }
 
 impl List {
     pub(super) fn new(file: Option<&Path>) -> Result<Self, Failure> {
-        if let Some(path) = file.filter(|it| it.symlink_metadata().is_ok_and(|it| !it.is_file())) {
+        let Some(path) = file else {
+            return Ok(Self::StandardOutput);
+        };
+        if path.symlink_metadata().is_ok_and(|it| !it.is_file()) {
             return Err(Failure::usage(format!(
                 "{} is no regular file: give --file the name of one",
                 path.display()
             )));
         }
-        let waiting = tempfile::tempfile_in(file.map_or_else(std::env::temp_dir, folder_of));
-        Ok(Self {
-            waiting: BufWriter::new(waiting.map_err(|error| unwritable(file, &error))?),
-            length: 0,
-            file: file.map(Path::to_owned),
+        let temporary = NamedTempFile::with_prefix_in(".incomplete-", folder_of(path));
+        Ok(Self::File {
+            path: path.to_owned(),
+            temporary: temporary.map_err(|error| unwritable(path, &error))?,
         })
     }
 
-    pub(super) fn add(&mut self, line: &str) -> Result<(), Failure> {
-        let rest = line.strip_prefix(LINE_START);
-        let rest = rest.ok_or_else(|| {
-            Failure::new("can't read the router's answer: a line lacks its Metadata")
-        })?;
-        self.length += 1;
-        writeln!(self.waiting, "{rest}").map_err(|error| unwritable(self.file.as_deref(), &error))
-    }
-
-    /// Returns `false` if the reader has closed the pipe.
-    pub(super) async fn deliver(self) -> Result<bool, Failure> {
-        let path = self.file.as_deref();
-        let waiting = self
-            .waiting
-            .into_inner()
-            .map_err(|error| unwritable(path, error.error()))?;
-        let length = self.length;
-        let Some(path) = path else {
-            return match on_a_thread(move || copy(&waiting, length, print)).await {
-                Ok(()) => Ok(true),
-                Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
-                Err(error) => Err(Failure::new(format!(
-                    "can't write to standard output: {error}"
-                ))),
-            };
-        };
-        let save = async {
-            let (mut file, temporary) = NamedTempFile::new_in(folder_of(path))?.into_parts();
-            on_a_thread(move || {
-                copy(&waiting, length, |chunk| file.write_all(chunk))?;
-                file.sync_all()
-            })
-            .await?;
-            temporary.persist(path)?;
-            Ok(true)
-        };
-        save.await.map_err(|error| unwritable(Some(path), &error))
-    }
-}
-
-fn copy(
-    waiting: &File,
-    length: u64,
-    mut out: impl FnMut(&[u8]) -> io::Result<()>,
-) -> io::Result<()> {
-    let mut waiting = BufReader::new(waiting);
-    waiting.rewind()?;
-    let mut chunk = Vec::new();
-    for _ in 0..length {
-        write!(chunk, r#"{LINE_START}"LineCount":{{"N":"{length}"}},"#)?;
-        waiting.read_until(b'\n', &mut chunk)?;
-        if chunk.len() >= CHUNK_BYTES {
-            out(&chunk)?;
-            chunk.clear();
+    /// Adds whole lines. Returns `false` if the reader has closed the pipe.
+    pub(super) async fn add(&mut self, lines: String) -> Result<bool, Failure> {
+        if let Self::File { path, temporary } = self {
+            let written = temporary.write_all(lines.as_bytes());
+            return written
+                .map(|()| true)
+                .map_err(|error| unwritable(path, &error));
+        }
+        match print(lines).await {
+            Ok(()) => Ok(true),
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
+            Err(error) => Err(Failure::new(format!(
+                "can't write to standard output: {error}"
+            ))),
         }
     }
-    out(&chunk)
-}
 
-fn print(lines: &[u8]) -> io::Result<()> {
-    let mut out = io::stdout().lock();
-    let shown = output::terminal::safe_for(&out, lines, &[]);
-    out.write_all(&shown).and_then(|()| out.flush())
-}
-
-/// So a slow reader or disk does not hold up Ctrl-C. The runtime would wait for a thread of its own
-/// before the process ends.
-async fn on_a_thread(work: impl FnOnce() -> io::Result<()> + Send + 'static) -> io::Result<()> {
-    let (sender, done) = oneshot::channel();
-    std::thread::Builder::new().spawn(move || sender.send(work()))?;
-    done.await.map_err(io::Error::other)?
-}
-
-fn unwritable(file: Option<&Path>, error: &io::Error) -> Failure {
-    match file {
-        Some(path) => Failure::new(format!("can't write {}: {error}", path.display())),
-        None => unusable_copy(error),
+    pub(super) fn finish(self) -> Result<(), Failure> {
+        let Self::File { path, temporary } = self else {
+            return Ok(());
+        };
+        let synced = temporary.as_file().sync_all();
+        let renamed = synced.and_then(|()| temporary.persist(&path).map_err(|it| it.error));
+        renamed.map(drop).map_err(|error| unwritable(&path, &error))
     }
+
+    /// Whether a progress bar would not mix with its lines on the screen.
+    pub(super) fn goes_to_a_file(&self) -> bool {
+        matches!(self, Self::File { .. })
+            || std::fs::metadata("/dev/stdout").is_ok_and(|it| it.is_file())
+    }
+}
+
+/// Writes on another thread, so that a slow reader holds up neither the lease nor Ctrl-C. The
+/// runtime would wait for a thread of its own before the process ends.
+async fn print(text: String) -> io::Result<()> {
+    let (sender, written) = oneshot::channel();
+    std::thread::Builder::new().spawn(move || {
+        let mut out = io::stdout().lock();
+        let shown = output::terminal::safe_for(&out, text.as_bytes(), &[]);
+        let _ = sender.send(out.write_all(&shown).and_then(|()| out.flush()));
+    })?;
+    written.await.map_err(io::Error::other)?
+}
+
+fn unwritable(path: &Path, error: &io::Error) -> Failure {
+    Failure::new(format!("can't write {}: {error}", path.display()))
 }
 
 #[cfg(test)]
@@ -131,23 +94,22 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_file_appears_whole_and_each_line_names_their_number() {
+    async fn only_a_whole_list_replaces_the_file() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("bad.jsonl");
-        let list = || {
+        fs::write(&path, "earlier").unwrap();
+        for (is_whole, content) in [(false, "earlier"), (true, "line\n")] {
             let mut list = List::new(Some(&path)).unwrap();
-            list.add(r#"{"Metadata":{"a":1}}"#).unwrap();
-            list.add(r#"{"Metadata":{"a":2}}"#).unwrap();
-            list
-        };
-        drop(list());
-        assert_eq!(fs::read_dir(&folder).unwrap().count(), 0);
-
-        assert_eq!(list().deliver().await, Ok(true));
-        let line = |a| format!("{{\"Metadata\":{{\"LineCount\":{{\"N\":\"2\"}},\"a\":{a}}}}}\n");
-        assert_eq!(fs::read_to_string(&path).unwrap(), line(1) + &line(2));
+            assert_eq!(list.add("line\n".to_owned()).await, Ok(true));
+            if is_whole {
+                list.finish().unwrap();
+            } else {
+                drop(list);
+            }
+            assert_eq!(fs::read_to_string(&path).unwrap(), content);
+            assert_eq!(fs::read_dir(&folder).unwrap().count(), 1);
+        }
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
-        assert_eq!(fs::read_dir(&folder).unwrap().count(), 1);
         assert!(List::new(Some(folder.path())).is_err());
     }
 }
