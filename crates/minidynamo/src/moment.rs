@@ -33,9 +33,15 @@ pub(crate) fn parse(text: &str, now: u64) -> Result<u64, String> {
         Some(age) => millis_of(age).and_then(|age| now.checked_sub(age)),
         None => date(&text),
     };
-    millis.ok_or_else(|| match date(&format!("{text} UTC")) {
-        Some(_) => format!("the time needs a zone, {EXAMPLE}"),
-        None => format!("expected a time {EXAMPLE}"),
+    millis.ok_or_else(|| {
+        let lacks_zone = |text: &str| date(&format!("{text} UTC")).is_some();
+        if lacks_zone(&text) {
+            format!("the time needs a zone, {EXAMPLE}")
+        } else if lacks_zone(text.trim_end_matches(|it: char| it.is_ascii_alphabetic())) {
+            format!("expected UTC or an offset as the zone, {EXAMPLE}")
+        } else {
+            format!("expected a time {EXAMPLE}")
+        }
     })
 }
 
@@ -133,7 +139,7 @@ mod tests {
             ("2026-03-01 14:30", "needs a zone"),
             ("2026-03-01T14:30:00.5", "needs a zone"),
             ("2026-03-01", "expected"),
-            ("2026-03-01 14:30 CET", "expected"),
+            ("2026-03-01 14:30 CET", "expected UTC or an offset"),
             ("2026-03-01 14:30 +0200 UTC", "expected"),
             ("2026-02-30 14:30 UTC", "expected"),
             ("1969-12-31 00:00 UTC", "expected"),

@@ -5,6 +5,7 @@
 //! before the first write. So a later run goes on with the same lines, and never evaluates the
 //! statement for an item that has changed through it.
 
+mod ending;
 mod read;
 mod results;
 mod saved;
@@ -15,6 +16,7 @@ use dynamodb::json::Json;
 use dynamodb::partiql::{BulkStatement, advice, error_place};
 use serde_json::{Value, json};
 
+use self::ending::{abandon, end_early, repeat_ending};
 use self::results::{Extent, Results};
 use self::saved::{Folder, Record};
 use super::Context;
@@ -39,7 +41,7 @@ Examples:
   minidynamo bulk \"UPDATE orders SET status = 'late' WHERE due < '2026-03' AND status = 'open'\"
   minidynamo bulk 'UPDATE counters SET n = n + 1' --dry-run
   minidynamo bulk 'DELETE FROM sessions'
-  minidynamo bulk --continue 3f9c2a71d04be658
+  minidynamo bulk --continue 3f9c2a71d04b0001
 
 It reads the items, shows what it will write, and asks. Clients can go on writing. An item that they \
 change in a way that matters to the statement is a conflict: it stays, and the exit code is 4. The \
@@ -167,7 +169,7 @@ impl<'a> Run<'a> {
             let text = end_early(folder, record, &self.journal, results, self.context)?.text;
             self.remark(&format!("abandoned the unfinished plan: {text}"));
         }
-        let record = Record::new(&self.target, request, self.journal.id()?);
+        let record = Record::new(folder.next_id()?, &self.target, request, self.journal.id()?);
         folder.save_new(&plan, &record)?;
         self.write(&writer, &plan, results, Some((folder, record)))
             .await
@@ -178,7 +180,7 @@ impl<'a> Run<'a> {
         if let Err(problem) = record.check(&self.target.id, &self.journal.id()?) {
             let command = NextCommand::new(Verb::Bulk, self.context)
                 .with("--abandon")
-                .with(folder.id());
+                .with(&record.id);
             return Err(Failure::new(format!(
                 "the unfinished plan can't go on, because {problem}: {command} ends it"
             )));
@@ -251,9 +253,9 @@ impl<'a> Run<'a> {
             self.report(plan, &tally, &saved)?;
             return refusal(&tally, "the statement");
         };
-        let go_on = self.command_to_go_on(folder.id());
+        let go_on = self.command_to_go_on(&record.id);
         if self.context.json() {
-            output::remark(&json!({ "plan": folder.id(), "continue": go_on.text() }).to_string());
+            output::remark(&json!({ "plan": record.id, "continue": go_on.text() }).to_string());
         } else if plan.preview.counts.total() > 0 {
             output::remark(&format!("if this is interrupted, go on with {go_on}"));
         }
@@ -262,7 +264,7 @@ impl<'a> Run<'a> {
             .await;
         let unfinished = |failure: Failure, tally: &Tally| {
             let done = tally.describe(Verb::Bulk, false);
-            let id = folder.id();
+            let id = &record.id;
             failure.with_advice(&format!(
                 "so far: {done}; go on with {go_on}, or use --abandon {id} to get the file for undo"
             ))
@@ -273,7 +275,7 @@ impl<'a> Run<'a> {
         self.report(plan, &tally, &saved)?;
         let again = NextCommand::new(Verb::Bulk, self.context)
             .with("--continue")
-            .with(folder.id());
+            .with(&record.id);
         refusal(&tally, &again.to_string())?;
         let ending = saved.ending(&self.target.name, self.context);
         folder.end(record, &ending)?;
@@ -365,62 +367,4 @@ fn refusal(tally: &Tally, next: &str) -> Result<(), Failure> {
     Err(Failure::new(format!(
         "the cluster refused {items}: remove the cause, then run {next}"
     )))
-}
-
-/// `--abandon` needs no cluster, so it also works after the table is gone.
-fn abandon(id: &str, args: &Args, context: &Context) -> Result<(), Failure> {
-    let (folder, record) = Folder::find(id)?;
-    if let Some(ending) = &record.ending {
-        return repeat_ending(id, ending);
-    }
-    let results = Results::prepare(&record.table, args.file.as_deref(), &args.options)?;
-    let ending = end_early(&folder, record, &Journal::of_user(false)?, results, context)?;
-    if context.json() {
-        output::print(
-            &json!({ "plan": id, "file": ending.file, "conflicts_file": ending.conflicts_file })
-                .to_string(),
-        )?;
-    } else {
-        output::print(&format!("plan {id} is abandoned: {}", ending.text))?;
-    }
-    match ending.conflicts_file {
-        Some(file) => Err(conflict(format!(
-            "the lines in {file} may or may not be written"
-        ))),
-        None => Ok(()),
-    }
-}
-
-/// Ends an unfinished plan, and saves the lines that it has written or may have.
-fn end_early(
-    folder: &Folder,
-    record: Record,
-    journal: &Journal,
-    results: Results,
-    context: &Context,
-) -> Result<saved::Ending, Failure> {
-    let target = record.target();
-    let plan = Plan::open(
-        folder.lines()?,
-        &target.schema,
-        Preview::new(Verb::Bulk, &target),
-    )?;
-    let extent = match record.check(&target.id, &journal.id()?) {
-        Ok(()) => Extent::Begun,
-        Err(_) => Extent::Unknown,
-    };
-    let ending = results
-        .fill(&plan, &target.id, journal, extent)?
-        .ending(&target.name, context);
-    folder.end(record, &ending)?;
-    Ok(ending)
-}
-
-/// A run that was killed at its very end may not have shown its result.
-fn repeat_ending(id: &str, ending: &saved::Ending) -> Result<(), Failure> {
-    output::remark(&format!("plan {id} has ended: {}", ending.text));
-    match &ending.conflicts_file {
-        Some(file) => Err(conflict(format!("it has left the lines in {file}"))),
-        None => Ok(()),
-    }
 }

@@ -80,15 +80,13 @@ impl Results {
     ) -> Result<Saved, Failure> {
         let fate = |change: &Change| {
             let progress = journal.get(LineId::of(table_id, change))?;
-            Ok::<_, Failure>(
-                if !progress.narrow(&mut change.clone(), Direction::Forward) {
-                    Fate::Written
-                } else if progress.begun.is_some() || extent == Extent::Unknown {
-                    Fate::Uncertain
-                } else {
-                    Fate::NotWritten
-                },
-            )
+            Ok::<_, Failure>(if progress.is_finished(Direction::Forward) {
+                Fate::Written
+            } else if progress.begun.is_some() || extent == Extent::Unknown {
+                Fate::Uncertain
+            } else {
+                Fate::NotWritten
+            })
         };
         journal.unchanging(|| {
             // Each line names their number, so that `undo` notices a file that was cut off.

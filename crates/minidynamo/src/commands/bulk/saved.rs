@@ -28,10 +28,12 @@ const RECORD: &str = "plan.json";
 const LINES: &str = "lines.jsonl";
 /// The lines of a plan that the user has not confirmed yet.
 const NEW_LINES: &str = "new-lines.jsonl";
-const ID_DIGITS: usize = 16;
+/// A plan's id is the name of its folder, and four digits that count the plans in it.
+const NAME_DIGITS: usize = 12;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Record {
+    pub(super) id: String,
     pub(super) table: String,
     table_id: String,
     schema: KeySchema,
@@ -55,14 +57,15 @@ pub(super) struct Ending {
 /// The folder of a plan, which this run has locked.
 #[derive(Debug)]
 pub(super) struct Folder {
-    id: String,
+    name: String,
     path: PathBuf,
     _lock: File,
 }
 
 impl Record {
-    pub(super) fn new(target: &Target, request: Value, journal: String) -> Self {
+    pub(super) fn new(id: String, target: &Target, request: Value, journal: String) -> Self {
         Self {
+            id,
             table: target.name.clone(),
             table_id: target.id.clone(),
             schema: target.schema.clone(),
@@ -110,23 +113,23 @@ impl Folder {
     /// The folder of the statement with this identity. A dry run creates none.
     pub(super) fn of(identity: &Value, is_dry: bool) -> Result<Option<Self>, Failure> {
         let hash = digest(&SHA256, identity.to_string().as_bytes());
-        let bytes = hash.as_ref().iter().take(ID_DIGITS / 2);
-        let id = bytes
+        let bytes = hash.as_ref().iter().take(NAME_DIGITS / 2);
+        let name = bytes
             .map(|it| format!("{it:02x}"))
             .collect::<Vec<_>>()
             .concat();
         if is_dry {
-            let path = state_directory::path().map(|it| it.join(PLANS).join(&id));
+            let path = state_directory::path().map(|it| it.join(PLANS).join(&name));
             return path
                 .filter(|it| it.is_dir())
-                .map(|it| Self::lock(&id, it))
+                .map(|it| Self::lock(&name, it))
                 .transpose();
         }
         let plans = state_directory::create().map_err(Failure::new)?.join(PLANS);
         remove_old(&plans);
-        let path = plans.join(&id);
+        let path = plans.join(&name);
         state_directory::create_private(&path).map_err(|error| unusable(&path, &error))?;
-        Self::lock(&id, path).map(Some)
+        Self::lock(&name, path).map(Some)
     }
 
     /// The plan with this id.
@@ -137,20 +140,26 @@ impl Folder {
                 shown(id)
             ))
         };
-        let is_id = id.len() == ID_DIGITS && id.bytes().all(|it| it.is_ascii_hexdigit());
-        let path = state_directory::path()
-            .filter(|_| is_id)
-            .map(|it| it.join(PLANS).join(id));
-        let folder = Self::lock(id, path.filter(|it| it.is_dir()).ok_or_else(unknown)?)?;
+        let is_name = |name: &&str| name.bytes().all(|it| it.is_ascii_hexdigit());
+        let name = id.get(..NAME_DIGITS).filter(is_name).ok_or_else(unknown)?;
+        let path = state_directory::path().map(|it| it.join(PLANS).join(name));
+        let folder = Self::lock(name, path.filter(|it| it.is_dir()).ok_or_else(unknown)?)?;
         let record = folder.record()?.ok_or_else(unknown)?;
+        if record.id != id {
+            return Err(Failure::usage(format!(
+                "there is no plan {}: the latest plan of that statement is {}, and all earlier ones have ended",
+                shown(id),
+                record.id
+            )));
+        }
         Ok((folder, record))
     }
 
-    fn lock(id: &str, path: PathBuf) -> Result<Self, Failure> {
+    fn lock(name: &str, path: PathBuf) -> Result<Self, Failure> {
         let lock = create(&path.join(LOCK))?;
         match lock.try_lock() {
             Ok(()) => Ok(Self {
-                id: id.to_owned(),
+                name: name.to_owned(),
                 path,
                 _lock: lock,
             }),
@@ -161,8 +170,12 @@ impl Folder {
         }
     }
 
-    pub(super) fn id(&self) -> &str {
-        &self.id
+    /// The id for a new plan, so that the command that continues an earlier one can't reach it.
+    pub(super) fn next_id(&self) -> Result<String, Failure> {
+        let number_of =
+            |record: Record| u16::from_str_radix(record.id.get(NAME_DIGITS..)?, 16).ok();
+        let last = self.record()?.and_then(number_of).unwrap_or_default();
+        Ok(format!("{}{:04x}", self.name, last.wrapping_add(1)))
     }
 
     pub(super) fn record(&self) -> Result<Option<Record>, Failure> {
@@ -171,14 +184,10 @@ impl Folder {
 
     /// The ids of the other unfinished plans on this table.
     pub(super) fn other_unfinished(&self, table_id: &str) -> Vec<String> {
-        let is_unfinished = |folder: &PathBuf| {
-            let record = Record::read(folder).ok().flatten();
-            record.is_some_and(|it| it.table_id == table_id && it.ending.is_none())
-        };
         let others = folders(&self.path.with_file_name("")).filter(|it| *it != self.path);
-        let ids = others.filter(is_unfinished);
-        ids.filter_map(|it| Some(it.file_name()?.to_str()?.to_owned()))
-            .collect()
+        let records = others.filter_map(|it| Record::read(&it).ok().flatten());
+        let unfinished = records.filter(|it| it.table_id == table_id && it.ending.is_none());
+        unfinished.map(|it| it.id).collect()
     }
 
     pub(super) fn lines(&self) -> Result<File, Failure> {

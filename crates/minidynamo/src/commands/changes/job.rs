@@ -127,6 +127,9 @@ fn with_cure(failure: Failure, table: &str) -> Failure {
             word(table)
         ));
     }
+    if failure.message.contains("restored to times") {
+        return failure.with_advice("choose --from and --until within them");
+    }
     if is_history || failure.reason == Reason::TableNotFound.as_str() {
         return failure.with_advice("`minidynamo backup list` shows the histories, with the ARNs of those of deleted tables");
     }

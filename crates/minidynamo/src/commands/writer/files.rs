@@ -172,11 +172,10 @@ fn open_journal(options: &FileOptions, preview: &mut Preview) -> Result<Journal,
 }
 
 fn question(verb: Verb, options: &FileOptions, preview: &Preview) -> String {
-    let has_paths = preview.sample.as_ref().is_some_and(|it| it.paths.is_some());
     let start = if verb == Verb::Undo { "Undo" } else { "Apply" };
     match (
         options.overwrite,
-        has_paths && !preview.may_choose_attributes(),
+        preview.has_paths() && !preview.may_choose_attributes(),
     ) {
         (false, _) => format!("{start} these changes?"),
         (true, true) => {
@@ -220,12 +219,14 @@ fn verdict(
             "to keep the writes to other attributes, run {by_attribute}"
         ));
     }
-    // That flag does not help a path whose item or map is gone.
-    if !options.overwrite || preview.sample.as_ref().is_some_and(|it| it.paths.is_none()) {
-        parts.push(format!(
-            "to discard those writes, run {}",
-            command.with("--overwrite")
-        ));
+    if !options.overwrite || !preview.has_paths() {
+        let overwrite = command.with("--overwrite");
+        parts.push(format!("to discard those writes, run {overwrite}"));
+    } else {
+        parts.push(
+            "these items are gone, or lack the map of a chosen member, so even --overwrite leaves them: their lines have both images"
+                .to_owned(),
+        );
     }
     Err(conflict(parts.join("; ")))
 }

@@ -91,6 +91,11 @@ impl Preview {
         }
     }
 
+    /// Whether a line of the plan is written by its paths.
+    pub(super) fn has_paths(&self) -> bool {
+        self.sample.as_ref().is_some_and(|it| it.paths.is_some())
+    }
+
     /// Whether `--attribute` would write less than the plan does.
     pub(super) fn may_choose_attributes(&self) -> bool {
         self.has_whole_updates

@@ -63,15 +63,23 @@ pub(super) enum Course {
 }
 
 impl Progress {
+    /// Whether all parts of the line are finished.
+    pub(in crate::commands) fn is_finished(&self, direction: Direction) -> bool {
+        !self.marks.is_empty() && self.marks.iter().all(|it| *it == direction as u8)
+    }
+
     /// Removes the finished paths from the line. Returns `false` if nothing is left to write.
-    pub(in crate::commands) fn narrow(&self, change: &mut Change, direction: Direction) -> bool {
+    pub(super) fn narrow(&self, change: &mut Change, direction: Direction) -> bool {
         if self.marks.is_empty() {
             return true;
+        }
+        if self.is_finished(direction) {
+            return false;
         }
         let is_finished = |marks: &[u8]| marks.iter().all(|it| *it == direction as u8);
         let parts = change.differences();
         let Some(chosen) = &mut change.paths else {
-            return !is_finished(&self.marks);
+            return true;
         };
         chosen.retain(|path| {
             !self

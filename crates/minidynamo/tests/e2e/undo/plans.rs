@@ -93,6 +93,7 @@ async fn an_unfinished_plan_is_continued_abandoned_or_made_anew() {
     assert_eq!(site.values().await, all(0));
 
     site.interrupt().await;
+    site.run(&["bulk", "--continue", &plan, "--yes"], 2).await;
     site.run(&["bulk", "update orders set n=n+1;", "--yes"], 0)
         .await;
     assert_eq!(site.values().await, all(1));
