@@ -145,7 +145,7 @@ fn dispatch(cli: Cli, commit: Option<&str>) -> Result<(), Failure> {
             commands::restore::run(&args, &context).await
         }),
         Command::Changes(args) => Context::run(&cli.client, async |context| {
-            commands::changes::run(&args, &context).await
+            Box::pin(commands::changes::run(&args, &context)).await
         }),
         Command::Undo(args) => Context::run(&cli.client, async |context| {
             commands::undo::run(&args, &context).await

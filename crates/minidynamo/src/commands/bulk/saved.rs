@@ -243,24 +243,25 @@ impl Drop for Folder {
     }
 }
 
-/// Cleans the folders that no run is using. An unfinished plan stays, because its lines may have the
-/// only copy of deleted items.
+/// Removes old folders, and the unconfirmed lines that a kill has left. An unfinished plan stays,
+/// because its lines may have the only copy of deleted items.
 fn remove_old(plans: &Path) {
-    let kept = Duration::from_millis(KEPT_DAYS * DAY_MILLIS);
+    let is_older = |path: &Path, days: u64| {
+        let modified = path.metadata().and_then(|it| it.modified()).ok();
+        let age = modified.and_then(|it| it.elapsed().ok());
+        age.is_some_and(|it| it > Duration::from_millis(days * DAY_MILLIS))
+    };
     for path in folders(plans) {
-        let age = path
-            .metadata()
-            .and_then(|it| it.modified())
-            .ok()
-            .and_then(|it| it.elapsed().ok());
-        // A younger folder may be about to get its lock.
-        if age.is_some_and(|it| it.as_millis() > DAY_MILLIS.into())
-            && let Ok(folder) = Folder::lock("", path)
-            && age.is_some_and(|it| it > kept)
-            && folder
-                .record()
-                .is_ok_and(|record| record.is_none_or(|it| it.ending.is_some()))
-        {
+        let has_expired = is_older(&path, KEPT_DAYS);
+        if !has_expired && !is_older(&path.join(NEW_LINES), 1) {
+            continue;
+        }
+        // Dropping the folder removes those lines.
+        let Ok(folder) = Folder::lock("", path) else {
+            continue;
+        };
+        let has_ended = |record: Option<Record>| record.is_none_or(|it| it.ending.is_some());
+        if has_expired && folder.record().is_ok_and(has_ended) {
             let _ = fs::remove_dir_all(&folder.path);
         }
     }
@@ -287,4 +288,38 @@ fn unusable(path: &Path, cause: &dyn Display) -> Failure {
         "can't use the plan's file {}: {cause}",
         path.display()
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use super::*;
+
+    #[test]
+    fn only_an_old_plan_that_has_ended_is_removed() {
+        let plans = tempfile::tempdir().unwrap();
+        let ending = serde_json::json!({ "text": "" });
+        for (name, days, ending, stays) in [
+            ("ended", KEPT_DAYS + 1, &ending, false),
+            ("unfinished", KEPT_DAYS + 1, &Value::Null, true),
+            ("recent", 2, &ending, true),
+        ] {
+            let path = plans.path().join(name);
+            fs::create_dir(&path).unwrap();
+            let record = serde_json::json!({
+                "id": name, "table": "", "table_id": "", "schema": KeySchema::plain(),
+                "request": {}, "journal": "", "planned_millis": 0, "ending": ending,
+            });
+            fs::write(path.join(RECORD), record.to_string()).unwrap();
+            fs::write(path.join(NEW_LINES), "items").unwrap();
+            let then = SystemTime::now() - Duration::from_millis(days * DAY_MILLIS);
+            for old in [&path.join(NEW_LINES), &path] {
+                File::open(old).unwrap().set_modified(then).unwrap();
+            }
+            remove_old(plans.path());
+            assert_eq!(path.join(RECORD).exists(), stays, "{name}");
+            assert!(!path.join(NEW_LINES).exists(), "{name}");
+        }
+    }
 }
