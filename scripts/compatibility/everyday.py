@@ -45,7 +45,7 @@ def run(probes: Probes) -> None:
     trigger = create_trigger(probes)
     overviews(probes)
     awaited = ("backup_lag_seconds", "trigger_lag_seconds", "table_requests_total", "table_capacity_units_total")
-    probes.record_metrics(dev.admin, *awaited)
+    probes.record_metrics(dev.admin, *awaited, "backups_locked")
     probes.record_health(dev.admin)
     probes.record(f"trigger delete {trigger} --yes", is_silent=True)
     remove_backups(probes)

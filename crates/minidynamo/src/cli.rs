@@ -173,7 +173,7 @@ pub enum Command {
     Changes(commands::changes::Args),
     /// Undo changes of items in place, and keep later writes
     Undo(commands::undo::Args),
-    /// Write changes of items from a file or from incremental exports
+    /// Write changes of items from a file or incremental exports
     Apply(commands::apply::Args),
     /// Update or delete all items that match a condition
     Bulk(commands::bulk::Args),
