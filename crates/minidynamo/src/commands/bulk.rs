@@ -31,7 +31,7 @@ use super::writer::preview::Preview;
 use super::writer::tally::Tally;
 use super::writer::target::Target;
 use super::writer::write::Writer;
-use super::writer::{Options, Verb};
+use super::writer::{Options, Verb, not_begun};
 use crate::failure::Failure;
 use crate::output;
 use crate::output::units::count;
@@ -352,10 +352,6 @@ fn parse(request: &Value) -> Result<BulkStatement, Failure> {
             (None, None) => failure,
         }
     })
-}
-
-fn not_begun(failure: Failure) -> Failure {
-    failure.with_advice("nothing was written")
 }
 
 /// Fails if the cluster has refused items. The plan then stays unfinished.

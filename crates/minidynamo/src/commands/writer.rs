@@ -134,6 +134,11 @@ impl Options {
     }
 }
 
+/// Adds to a failure that it came before the first write.
+pub(super) fn not_begun(failure: Failure) -> Failure {
+    failure.with_advice("nothing was written")
+}
+
 /// The beginning of a text from the input, on one line.
 pub(super) fn shown(text: &str) -> String {
     const MAX_CHARACTERS: usize = 200;

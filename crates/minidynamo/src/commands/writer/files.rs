@@ -15,7 +15,7 @@ use super::preview::Preview;
 use super::tally::Tally;
 use super::target::Target;
 use super::write::Writer;
-use super::{Options, Verb};
+use super::{Options, Verb, not_begun};
 use crate::commands::Context;
 use crate::commands::changes::interruption;
 use crate::failure::Failure;
@@ -55,7 +55,6 @@ pub(in crate::commands) async fn run(
     context: &Context,
 ) -> Result<(), Failure> {
     let is_dry = options.common.dry_run;
-    let not_begun = |failure: Failure| failure.with_advice("nothing was written");
     let target = Target::describe(context, table).await?;
     NewFile::refuse_existing("--conflicts", options.common.conflicts.as_deref())?;
     let mut conflicts = NewFile::conflicts(table, &options.common)?;

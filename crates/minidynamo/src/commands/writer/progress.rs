@@ -58,7 +58,7 @@ pub(super) enum Course {
     LookOnly,
     /// The line was written if the item has the wanted values. Else it is written now.
     LookFirst,
-    /// Nobody can tell whether it was written.
+    /// The writer can't tell whether it was written.
     Uncertain,
 }
 
