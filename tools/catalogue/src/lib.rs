@@ -1984,6 +1984,12 @@ catalogue! {
         needs: "a copy of the cluster with the same backup store",
         caught_by: Ci("forks", "one-history"),
     }
+    RecoveryLooksLikeFork "recovery-looks-like-fork" {
+        mistake: "A recovered shard that has missed a round makes the cluster take a new id.",
+        violates: "the recovery of a shard ends only the archives of its table",
+        needs: "a recovered shard that answers only when a round asks again",
+        caught_by: Test("router"),
+    }
     StampIgnored "stamp-ignored" {
         mistake: "A backup counts as a table's own if the table had one with the same number.",
         violates: "a restore takes no backup of a copy of the cluster",

@@ -1,12 +1,13 @@
 //! Closes a table's shards at a time, or for good.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use backup::Origin;
+use backup::{Origin, Positions};
 use futures::StreamExt as _;
 use model::{
-    Bounds, Closed, Command, Level, Response, RoundId, Rounds, TableId, Timestamp, Upkeep, split,
+    Bounds, Breakage, Closed, CollectTree as _, Command, Level, Response, RoundId, Rounds, TableId,
+    Timestamp, Upkeep, split,
 };
 
 use super::{BackupAdmin, Error};
@@ -145,6 +146,25 @@ pub(super) async fn seal(admin: &Admin, table: TableId) -> Result<(), Error> {
 impl Answers {
     pub(super) fn has_all_rounds(&self) -> bool {
         self.lack.is_none() && self.rounds.len() == self.bounds.len()
+    }
+
+    /// The starts of the sources with which the archive began, in these shards. Fails unless all
+    /// others come from splits: a shard that was recovered from a replica without the archive takes
+    /// it for a new one.
+    pub(super) fn first_sources(&self, shards: &[u32]) -> Result<Positions, Error> {
+        let shards: BTreeSet<_> = shards.iter().copied().collect_tree();
+        let sources: BTreeSet<_> = shards.iter().copied().map(split::source).collect_tree();
+        let mut first = Positions::new();
+        for (&source, bounds) in &self.bounds {
+            if sources.contains(&source) {
+                first.insert(source, bounds.start);
+            } else if !split::ancestors(source).any(|it| shards.contains(&it))
+                && !mutant!(ArchiveSurvivesRecovery)
+            {
+                return Err(Error::Broken(Breakage::Recovered.to_string()));
+            }
+        }
+        Ok(first)
     }
 
     /// What the files of this round say about it.

@@ -64,7 +64,7 @@ impl Guard {
     pub(super) async fn check(
         &mut self,
         admin: &BackupAdmin,
-        folder: &Folder,
+        (folder, info): (&Folder, &Info),
         (last, fresh): (u64, Option<(ChangeFiles, Duration)>),
         answers: &Answers,
     ) -> Result<Vec<(FileName, Header)>, Error> {
@@ -90,7 +90,7 @@ impl Guard {
             // A shard's archive stays broken. So if all go on, it was a shard of a copy.
             let go_on =
                 |now: &Answers| now.lack.is_none() && now.bounds.keys().eq(answers.bounds.keys());
-            judge(admin, id, |now| go_on(now).then_some(false)).await?;
+            judge(admin, id, info, |now| go_on(now).then_some(false)).await?;
         }
         self.locked = None;
         for (name, _) in files? {
@@ -100,7 +100,7 @@ impl Guard {
             match folder.read_header(&name).await {
                 Ok(header) => {
                     if is_own(&header, answers) != Some(true) {
-                        judge(admin, id, |now| is_own(&header, now)).await?;
+                        judge(admin, id, info, |now| is_own(&header, now)).await?;
                     }
                     added.push((name.clone(), header));
                 }
@@ -124,19 +124,31 @@ impl Guard {
 async fn judge(
     admin: &BackupAdmin,
     id: ArchiveId,
+    info: &Info,
     is_own: impl Fn(&Answers) -> Option<bool>,
 ) -> Result<(), Error> {
     let answers = close::close(admin, id.table, id.number, Timestamp::ZERO).await?;
-    match is_own(&answers) {
-        Some(true) => Ok(()),
-        Some(false) => {
-            leave(admin, id.cluster).await?;
-            Err(Error::Delayed(reason(id.cluster)))
-        }
-        None => Err(Error::Delayed(answers.lack.unwrap_or_else(|| {
-            "its shards can't tell yet whose files the archive has".to_owned()
-        }))),
+    if verdict(&info.sources, answers, is_own)? {
+        return Ok(());
     }
+    leave(admin, id.cluster).await?;
+    Err(Error::Delayed(reason(id.cluster)))
+}
+
+/// Whether the folder is the cluster's own, for an archive that began in these shards. Fails if the
+/// answers can't tell. A recovered shard never can, because it may have missed rounds.
+fn verdict(
+    shards: &[u32],
+    answers: Answers,
+    is_own: impl Fn(&Answers) -> Option<bool>,
+) -> Result<bool, Error> {
+    if !mutant!(RecoveryLooksLikeFork) {
+        answers.first_sources(shards)?;
+    }
+    is_own(&answers).ok_or_else(|| {
+        let unknown = "its shards can't tell yet whose files the archive has";
+        Error::Delayed(answers.lack.unwrap_or(unknown.to_owned()))
+    })
 }
 
 fn is_by_shard(cause: &Ending) -> bool {
@@ -295,4 +307,25 @@ async fn take_id(admin: &Admin, old: ClusterId, new: ClusterId) -> Result<(), Er
     let taken = changes.wait_for(|_| own_cluster(admin).is_ok_and(|id| id != old));
     drop(timeout_at(soon(), taken).await);
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_recovered_shard_breaks_its_archive_and_proves_no_copy_of_the_cluster() {
+        let judged = |source| verdict(&[0, 1], Answers::of(&[0, source], None), |_| Some(false));
+        assert!(matches!(judged(1), Ok(false)));
+        assert!(matches!(judged(0x8b49_b800), Err(Error::Broken(_))));
+    }
+
+    #[cfg(feature = "mutants")]
+    #[test]
+    fn the_mutant_is_noticed() {
+        assert!(mutants::is_noticed(
+            mutants::Mutant("RecoveryLooksLikeFork"),
+            a_recovered_shard_breaks_its_archive_and_proves_no_copy_of_the_cluster
+        ));
+    }
 }

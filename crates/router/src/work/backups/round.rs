@@ -21,7 +21,7 @@ use std::collections::{BTreeSet, VecDeque};
 use backup::{ChangeLine, Definition, Folder, Header, Info, Packed, Positions};
 use environment::join_all;
 use futures::future::join;
-use model::{Archive, Bounds, Breakage, Cause, Change, CollectTree as _, Timestamp, split};
+use model::{Archive, Bounds, Cause, Change, CollectTree as _, Timestamp};
 use tokio::sync::SemaphorePermit;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -148,11 +148,11 @@ impl<'a> Writer<'a> {
         if !mutant!(RoundWithOldKey) {
             active_key::confirm(admin, self.folder.encryption()).await?;
         }
-        let mut first = first_sources(&info.content, &answers)?;
+        let mut first = answers.first_sources(&info.content.sources)?;
         if info.key != self.folder.encryption().active() {
             first.retain(|source, _| !keys::may_have_to_enter(*source, &answers));
         }
-        self.follow_store(&answers).await?;
+        self.follow_store(&info.content, &answers).await?;
         let info = self.with_active_key(info).await?;
         self.backup_time = info
             .time
@@ -382,24 +382,6 @@ impl Pending {
             self.lines.push(line);
         }
     }
-}
-
-/// The starts of the sources with which the archive began. Fails unless all others come from splits:
-/// a shard that was recovered from a replica without the archive takes it for a new one.
-fn first_sources(info: &Info, answers: &Answers) -> Result<Positions, Error> {
-    let shards: BTreeSet<_> = info.sources.iter().copied().collect_tree();
-    let sources: BTreeSet<_> = shards.iter().copied().map(split::source).collect_tree();
-    let mut first = Positions::new();
-    for (&source, bounds) in &answers.bounds {
-        if sources.contains(&source) {
-            first.insert(source, bounds.start);
-        } else if !split::ancestors(source).any(|it| shards.contains(&it))
-            && !mutant!(ArchiveSurvivesRecovery)
-        {
-            return Err(Error::Broken(Breakage::Recovered.to_string()));
-        }
-    }
-    Ok(first)
 }
 
 /// What the archive keeps of a change. A backfill changes no item, and a backup on demand only

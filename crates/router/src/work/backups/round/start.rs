@@ -11,7 +11,11 @@ use crate::core::background::shards::soon;
 
 impl Writer<'_> {
     /// Learns what other writers have stored.
-    pub(super) async fn follow_store(&mut self, answers: &Answers) -> Result<(), Error> {
+    pub(super) async fn follow_store(
+        &mut self,
+        info: &Info,
+        answers: &Answers,
+    ) -> Result<(), Error> {
         let (admin, mut fresh) = (self.admin, None);
         self.accept_claims(answers);
         if self.number.is_none() || self.lacks_settled(answers).is_some() {
@@ -22,7 +26,7 @@ impl Writer<'_> {
         let newest = (self.number.unwrap_or_default(), fresh);
         for (name, header) in self
             .guard
-            .check(admin, &self.folder, newest, answers)
+            .check(admin, (&self.folder, info), newest, answers)
             .await?
         {
             self.number = self.number.max(Some(name.number));
