@@ -216,6 +216,13 @@ mod tests {
     }
 
     #[test]
+    fn a_node_without_a_vote_is_spare() {
+        let mut survey = survey(&[], &[], |_| {});
+        survey.groups.clear();
+        assert_eq!(judge(&mut survey, Leaves, false), Verdict::Stop);
+    }
+
+    #[test]
     fn of_two_that_leave_the_lower_id_keeps_its_turn() {
         let beside_2 = |own| {
             let mut survey = survey(&[own, 2, 3], &[], |it| {

@@ -43,12 +43,18 @@ impl Group {
 }
 
 /// What another node has answered.
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "independent facts of one answer"
+)]
 pub(super) struct Peer {
     pub(super) is_stuck: bool,
     pub(super) lacks_room: bool,
     pub(super) departure: Departure,
     /// Only another node has reached it.
     pub(super) is_relayed: bool,
+    /// It may have further replicas.
+    is_starting: bool,
     /// Apart from those in quarantine.
     replicas: BTreeMap<ShardId, internal::ReplicaStatus>,
     unreachable: Vec<u64>,
@@ -61,6 +67,7 @@ impl Peer {
             lacks_room: symptoms::lacks_room(&answer.trouble),
             departure: answer.departure(),
             is_relayed: answer.relayed_by != 0,
+            is_starting: answer.is_starting,
             replicas: answer
                 .replicas
                 .into_iter()
@@ -168,7 +175,7 @@ impl Survey {
         let others = || group.voters().filter(|it| *it != self.own);
         let lacks_shard = |node| {
             let peer = self.peers.get(&node);
-            peer.is_some_and(|it| !it.replicas.contains_key(&group.shard))
+            peer.is_some_and(|it| !it.is_starting && !it.replicas.contains_key(&group.shard))
         };
         others().count() > 0 && others().all(lacks_shard)
     }
@@ -273,6 +280,15 @@ pub(super) mod tests {
         for (number, (fault, expected)) in cases.into_iter().enumerate() {
             assert_eq!(can_spare(&[1, 2, 3], &[], fault), expected, "case {number}");
         }
+    }
+
+    #[test]
+    fn a_shard_does_not_look_deleted_while_its_other_nodes_start() {
+        let starts: Fault = |it| {
+            it.replicas.clear();
+            it.is_starting = true;
+        };
+        assert!(!can_spare(&[1, 2, 3], &[], starts));
     }
 
     #[test]
