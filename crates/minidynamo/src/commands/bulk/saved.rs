@@ -184,7 +184,10 @@ impl Folder {
 
     /// The ids of the other unfinished plans on this table. A plan that can't be read may be one.
     pub(super) fn other_unfinished(&self, table_id: &str) -> Vec<Result<String, Failure>> {
-        let others = folders(&self.path.with_file_name("")).filter(|it| *it != self.path);
+        let others = match folders(&self.path.with_file_name("")) {
+            Ok(all) => all.into_iter().filter(|it| *it != self.path),
+            Err(failure) => return vec![Err(failure)],
+        };
         let id_if_unfinished = |record: Option<Record>| {
             let record = record.filter(|it| it.table_id == table_id && it.ending.is_none());
             record.map(|it| it.id)
@@ -255,7 +258,7 @@ fn remove_old(plans: &Path) {
         let age = modified.and_then(|it| it.elapsed().ok());
         age.is_some_and(|it| it > Duration::from_millis(days * DAY_MILLIS))
     };
-    for path in folders(plans) {
+    for path in folders(plans).unwrap_or_default() {
         let has_expired = is_older(&path, KEPT_DAYS);
         if !has_expired && !is_older(&path.join(NEW_LINES), 1) {
             continue;
@@ -271,9 +274,9 @@ fn remove_old(plans: &Path) {
     }
 }
 
-fn folders(plans: &Path) -> impl Iterator<Item = PathBuf> + use<> {
-    let entries = fs::read_dir(plans).into_iter().flatten();
-    entries.flatten().map(|it| it.path())
+fn folders(plans: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let paths = fs::read_dir(plans).and_then(|entries| entries.map(|it| Ok(it?.path())).collect());
+    paths.map_err(|error| unusable(plans, &error))
 }
 
 fn create(path: &Path) -> Result<File, Failure> {
@@ -310,6 +313,8 @@ mod tests {
         let folder = Folder::lock("own", plans.path().join("own")).unwrap();
         let others = folder.other_unfinished("");
         assert!(matches!(&others[..], [Err(it)] if it.message.contains("damaged")));
+        fs::remove_dir_all(plans.path()).unwrap();
+        assert!(matches!(&folder.other_unfinished("")[..], [Err(_)]));
     }
 
     #[test]
