@@ -26,7 +26,7 @@ import yaml  # noqa: E402
 from control_plane import items  # noqa: E402
 from kubelet import Kubelet, say  # noqa: E402
 from machines import CAPTURE, ROOT, SITE  # noqa: E402
-from page import Section, blocks_of  # noqa: E402
+from page import PAGE, Section, blocks_of  # noqa: E402
 from writers import SERVICE, TABLE, Writers  # noqa: E402
 
 HELM = ROOT / "target/programs/helm/bin/helm"
@@ -53,6 +53,8 @@ class Cluster:
         # For so many seconds, the name of a new pod has its old address or none.
         self.name_delay = 1
         self.names = collections.deque([(0, {})])
+        # These pods have no name, for as long as a case wants.
+        self.nameless = set()
         # The addresses of the pods in the Service, and those that the writers leave out.
         self.endpoints, self.avoided = {}, set()
         self.may_crash = False
@@ -87,6 +89,8 @@ class Cluster:
 
     def look_up(self, name):
         """Each connection to the Service reaches some pod in it."""
+        if name.split(".")[0].removeprefix("minidynamo-") in self.nameless:
+            return None
         ready = [it for it in self.endpoints.values() if it not in self.avoided]
         return random.choice(ready) if name == SERVICE and ready else self.names[0][1].get(name)
 
@@ -149,8 +153,8 @@ class Cluster:
         self.writers.check("installed")
         return self
 
-    def section(self, title):
-        return Section(self, title)
+    def section(self, title, page=PAGE):
+        return Section(self, title, page)
 
     def pod(self, name):
         """The latest one of this name that a node has started."""

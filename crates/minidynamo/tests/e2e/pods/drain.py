@@ -1,8 +1,10 @@
 """A drain waits while the cluster needs a server, whatever is wrong with another one."""
 
+import os
 import re
 
 from cluster import ENSEMBLE, SERVERS, Cluster, main
+from network import lift_limit, limit_rate
 from page import text_of
 
 
@@ -52,8 +54,35 @@ def beside_a_cut_off_server():
     stop_anyway(cluster)
 
 
+def beside_a_server_that_is_far_behind(cluster):
+    """It has missed 60 MB. Its slow link needs longer for these than any wait of the lab lasts."""
+    cluster.run("db create-table shop-archive --key id:S")
+    cluster.await_health()
+    cluster.cut_off("server-0")
+    await_no(cluster, "server-1", "does not answer")
+    for number in range(200):
+        item = {"id": {"S": str(number)}, "content": {"B": os.urandom(300_000)}}
+        cluster.writers.client.put_item(TableName="shop-archive", Item=item)
+    address = cluster.pod("server-0").address
+    limit_rate(address, "1mbit")
+    cluster.cut_off("server-0", works=True)
+    cluster.avoided.add(address)
+    await_no(cluster, "server-1", "has not caught up")
+
+    shell = drain(cluster, "server-1")
+    pod = cluster.await_waiting("server-1", "server-0.* has not caught up")
+    cluster.writers.check("beside a server that is far behind")
+    assert shell.poll() is None and pod.container.runs()
+    lift_limit(address)
+    cluster.avoided.remove(address)
+    end_drain(cluster, shell, pod.node)
+    assert pod.container.process.returncode == 0
+    cluster.writers.check("it has caught up")
+
+
 def beside_other_faults():
     cluster = Cluster().install()
+    beside_a_server_that_is_far_behind(cluster)
     node = cluster.pod("server-1").node
 
     cluster.cut_off("server-0", ["server-2"])

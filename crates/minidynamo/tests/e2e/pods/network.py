@@ -70,6 +70,15 @@ def unplug(address: str) -> None:
     shell(f"ip link delete to{address}; ip netns delete {address}")
 
 
+def limit_rate(address: str, rate: str) -> None:
+    """Slows down all that this address receives. The queue is short, so small requests still get through in time."""
+    shell(f"tc qdisc add dev to{address} root tbf rate {rate} burst 16kb latency 50ms")
+
+
+def lift_limit(address: str) -> None:
+    shell(f"tc qdisc delete dev to{address} root")
+
+
 def set_link(one: str, other: str, works: bool) -> None:
     """Packets over a cut link go to a card that does not exist."""
     for source, target in [(one, other), (other, one)]:

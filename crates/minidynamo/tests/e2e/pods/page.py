@@ -9,12 +9,13 @@ from machines import ROOT
 from recovery_page import has_line
 
 PAGE = (ROOT / "docs/operating/kubernetes.md").read_text()
+SECURITY_PAGE = (ROOT / "docs/operating/security.md").read_text()
 # With these words, a step tells the reader to try again.
 REPEATS = re.compile(r"[Rr]epeat (this command|the command|it)|After two minutes")
 
 
-def text_of(title):
-    return PAGE.split(f"## {title}\n")[1].split("\n##")[0]
+def text_of(title, page=PAGE):
+    return page.split(f"## {title}\n")[1].split("\n##")[0]
 
 
 def blocks_in(text, language):
@@ -28,9 +29,9 @@ def blocks_of(title, language):
 class Section:
     """The numbered steps under a heading. What they say only in words, the caller does between them."""
 
-    def __init__(self, cluster, title):
+    def __init__(self, cluster, title, page):
         self.cluster, self.title, self.done = cluster, title, 0
-        self.steps = re.split(r"(?m)^\d+\. ", text_of(title))[1:]
+        self.steps = re.split(r"(?m)^\d+\. ", text_of(title, page))[1:]
         # A reader replaces these words of the page with what fits the cluster.
         self.replacements = {}
         self.definitions = ""

@@ -1,15 +1,26 @@
 """Follows the procedures of docs/operating/kubernetes.md from the page's text, beside writers."""
 
+import contextlib
 import re
 
-from cluster import ENSEMBLE, SERVERS, Cluster, main
+import yaml
+from cluster import ENSEMBLE, FOLDER, SERVERS, Cluster, main
 from control_plane import add_node, create
-from page import blocks_of
+from page import SECURITY_PAGE, blocks_of
+
+
+@contextlib.contextmanager
+def servers_read(cluster, what):
+    """After the block, waits until each server has logged a new line about these files."""
+    line = f"read new {what}"
+    counts = {it.log: it.log.read_text().count(line) for it in map(cluster.pod, SERVERS)}
+    yield
+    cluster.until(lambda: all(log.read_text().count(line) > count for log, count in counts.items()), line)
 
 
 def revoke_a_key(cluster):
-    cluster.run("minidynamo key create shop-2 --rights write --certs certs/cluster >shop-2.env; push")
-    cluster.until(lambda: all("read new access keys" in cluster.pod(it).log.read_text() for it in SERVERS))
+    with servers_read(cluster, "access keys"):
+        cluster.run("minidynamo key create shop-2 --rights write --certs certs/cluster >shop-2.env; push")
     cluster.writers.use_key("shop-2.env")
     cluster.writers.check("a new key")
     forward = cluster.start(f"exec {blocks_of('Revoking a key', 'sh')[0]}")
@@ -44,6 +55,81 @@ def keys_and_certificates():
     cluster.section("Renewing the certificate").follow()
     encrypt_backups(cluster)
     cluster.writers.check("keys and certificates")
+
+
+def restart(cluster, kind):
+    """The two `rollout` commands of the page, for the pods of this kind."""
+    page = cluster.section("Renewing the certificate")
+    page.replacements = {"minidynamo-zookeeper": f"minidynamo-{kind}"}
+    page.done = 2
+    page.follow(3)
+    cluster.writers.check(f"each {kind} has restarted")
+
+
+def replacing_the_ca():
+    """The steps of security.md, with the changes that the table in kubernetes.md lists."""
+    cluster = Cluster().install()
+    cluster.run("cp -r certs old")
+    page = cluster.section("Replacing the CA", SECURITY_PAGE)
+    page.definitions = "send() { push; }\n"
+    page.replacements = {
+        "10.0.0.1,10.0.0.2,10.0.0.3,db.example.com": '"$HOSTS"',
+        "10.0.0.1:8000": "localhost:8000",
+        "minidynamo status": "db status",
+    }
+    with servers_read(cluster, "certificates"):
+        page.follow(2)
+    restart(cluster, "zookeeper")
+    cluster.writers.use_key("shop.env")
+
+    page.follow(6)
+    with servers_read(cluster, "certificates"):
+        cluster.run("push")
+    restart(cluster, "zookeeper")
+    for name in SERVERS:
+        forward = cluster.start(f"exec kubectl -n db port-forward minidynamo-{name} 8000")
+        assert "Forwarding" in forward.stdout.readline()
+        page.done = 6
+        page.follow(7)
+        forward.kill()
+        forward.wait()
+
+    with servers_read(cluster, "certificates"):
+        page.follow(8)
+    restart(cluster, "zookeeper")
+    restart(cluster, "server")
+    page.follow()
+    cluster.writers.use_key("shop.env")
+    cluster.writers.check("only the new CA is trusted")
+    trusted = "kubectl -n db exec minidynamo-server-0 -- cat /etc/minidynamo/ca.pem"
+    cluster.refuses(f"openssl verify -CAfile <({trusted}) old/cluster/cert.pem", "verification failed")
+
+
+def policies_and_roles():
+    """Steps 2 to 4, and the removal. The issuer's name does not resolve in the lab, so no token is exchanged."""
+    cluster = Cluster().install()
+    [values] = blocks_of("Policies and roles", "yaml")
+    cluster.set_values(yaml.safe_load(values))
+    cluster.run("deploy")
+    cluster.writers.check("the servers have the roles' files")
+
+    [lines] = blocks_of("Policies and roles", "toml")
+    placeholder = re.search(r'THE OUTPUT OF ([^"]+)', lines)
+    lines = lines.replace(placeholder[0], cluster.run(placeholder[1]).strip())
+    keys = FOLDER / "certs/cluster/keys.toml"
+    keys.write_text(lines + keys.read_text())
+    with servers_read(cluster, "access keys"):
+        cluster.run("push")
+    cluster.until(lambda: cluster.attempt("db status --check-keys")[0] == 0, "the same keys on all servers")
+    cluster.writers.check("the servers have read the roles")
+
+    keys.write_text(re.sub(r"(?m)^include = .*\n", "", keys.read_text()))
+    cluster.run("push")
+    cluster.set_values({"access": None})
+    cluster.run("deploy")
+    cluster.await_health()
+    cluster.run("db status --check-keys")
+    cluster.writers.check("the roles are removed")
 
 
 def growing_and_shrinking():
@@ -97,4 +183,4 @@ def larger_and_lost_volumes():
 
 
 if __name__ == "__main__":
-    main(keys_and_certificates, growing_and_shrinking, larger_and_lost_volumes)
+    main(keys_and_certificates, replacing_the_ca, policies_and_roles, growing_and_shrinking, larger_and_lost_volumes)

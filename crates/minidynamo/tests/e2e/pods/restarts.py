@@ -14,6 +14,27 @@ def all_at_once(cluster):
     cluster.writers.check("all at once, with each other's addresses", may_fail=True)
 
 
+def return_without_names(cluster):
+    """All pods are lost. A pod needs its name to become ready, so Kubernetes must publish the name first."""
+    cluster.nameless = set(SERVERS + ENSEMBLE)
+    cluster.forget_lost_pods()
+    cluster.until(lambda: all(cluster.pod(it).is_alive() for it in SERVERS + ENSEMBLE), "the new pods")
+    pods = [cluster.pod(it) for it in SERVERS + ENSEMBLE]
+    names = {it.host: it.address for it in pods}
+    cluster.until(lambda: cluster.names[-1][1] == names, "the endpoints of the headless Services")
+    assert not any(it.is_ready for it in pods), "a pod is ready without the others"
+    assert not cluster.endpoints
+
+    cluster.nameless = {"server-0"}
+    cluster.until(lambda: sorted(cluster.endpoints) == SERVERS[1:], "the servers that have names")
+    last = cluster.pod("server-0").container
+    cluster.until(lambda: last.get("/health/ready")[0] == 200, "the start of the last server")
+    cluster.writers.check("a server has no name", may_fail=True)
+    assert not last.passes("readinessProbe"), "a server is ready, although no leader can reach it"
+    assert "not caught up" in last.get("/health/caught-up")[1]
+    cluster.nameless = set()
+
+
 def lose_zookeeper_and_then_the_majority(cluster):
     servers = [cluster.pod(it) for it in SERVERS]
     cluster.kubelet.lose([cluster.pod(it) for it in ENSEMBLE])
@@ -25,7 +46,7 @@ def lose_zookeeper_and_then_the_majority(cluster):
     cluster.until(lambda: "no leader" in last.container.get("/health/ready")[1])
     assert last.container.passes("readinessProbe") and "server-0" in cluster.endpoints
     cluster.kubelet.lose([last])
-    cluster.forget_lost_pods()
+    return_without_names(cluster)
     cluster.await_health()
     cluster.writers.check("all at once, with new addresses", may_fail=True)
 

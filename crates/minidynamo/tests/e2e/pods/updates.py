@@ -29,6 +29,7 @@ def of_a_sound_cluster_and_beside_a_lost_node():
 
 def back_from_an_image_that_one_node_cannot_pull():
     cluster = Cluster().install()
+    ensemble = [cluster.pod(it) for it in ENSEMBLE]
     cluster.kubelet.unpullable.add((cluster.pod("server-1").node, "registry.example.com/minidynamo:next"))
     cluster.set_values({"image": {"tag": "next"}})
     cluster.run(HELM)
@@ -40,6 +41,7 @@ def back_from_an_image_that_one_node_cannot_pull():
     cluster.succeed(shell)
     cluster.await_health()
     cluster.writers.check("the old image runs")
+    assert not any(it.deleted.is_set() for it in ensemble), "the servers' image has restarted ZooKeeper"
 
 
 def that_mend_a_broken_cluster():

@@ -1,5 +1,7 @@
 """Where the scheduler puts the pods. A new installation waits for three zones, and a pod can return to its volume."""
 
+import json
+
 from cluster import ENSEMBLE, SERVERS, Cluster, main
 from control_plane import add_node
 
@@ -91,6 +93,9 @@ def status_names_a_zone_with_a_majority():
     cluster.run('minidynamo certs create certs --hosts "$HOSTS"; push')
     cluster.until(lambda: cluster.attempt("db create-table orders --key id:S --if-not-exists")[0] == 0, "a table")
     cluster.await_health()
+    nodes = json.loads(cluster.run("db list-nodes --output json"))["nodes"]
+    expected = {f"{it.host}:7500": it.node[0] for it in map(cluster.pod, SERVERS)}
+    assert {it["address"]: it["zone"] for it in nodes} == expected, nodes
     assert "would not survive the loss of one zone: all data nodes are in a, b" in cluster.run("db status --check")
     assert 'minidynamo_tables_in_one_zone{part="router"} 1' in cluster.pod("server-0").container.get("/metrics")[1]
 
