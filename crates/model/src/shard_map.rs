@@ -37,6 +37,16 @@ impl HashRange {
         (self.first..=self.last).contains(&hash.0)
     }
 
+    /// Its part of all hashes, from 0 to 1.
+    pub fn share(&self) -> f64 {
+        ((self.last - self.first) as f64 + 1.0) / 2_f64.powi(64)
+    }
+
+    /// The first hash of its upper half.
+    pub fn middle(&self) -> u64 {
+        self.first + (self.last - self.first).div_ceil(2)
+    }
+
     /// Splits the whole hash space into `count` ranges whose sizes differ by at most one. Returns
     /// no ranges for 0.
     pub fn divide(count: u32) -> Vec<Self> {
@@ -88,6 +98,13 @@ mod hexadecimal {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_middle_halves_a_range() {
+        assert_eq!(HashRange::ALL.middle(), 1 << 63);
+        let halves = HashRange::ALL.cut(1 << 63).unwrap();
+        assert_eq!(halves.map(|it| it.share().to_string()), ["0.5", "0.5"]);
+    }
     use proptest::prelude::*;
 
     proptest! {

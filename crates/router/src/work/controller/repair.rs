@@ -5,6 +5,7 @@
 
 mod balance;
 mod holes;
+mod leaders;
 mod nodes;
 mod planner;
 pub(crate) mod sample;

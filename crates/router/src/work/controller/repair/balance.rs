@@ -1,4 +1,4 @@
-//! Spreads the replicas of a healthy cluster over its zones and disks, and then its leaders.
+//! Spreads the replicas of a healthy cluster over its zones and disks.
 //!
 //! For a table, a node's *fullness* is the sum of two ratios: its load to the average load, and the
 //! same for this table's replicas alone. So each table is spread, because requests often go to only
@@ -13,17 +13,13 @@
 //! count as done. A move for zones may raise the sum, but no move spreads a shard over fewer zones.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
-use model::{Level, NodeId, Shard, ShardId, Table};
+use model::{Shard, ShardId, Table};
 
 use super::nodes::Nodes;
 use super::step::Step;
-use crate::core::data_nodes::replicas::Change;
 use crate::core::placement::{Cluster, after_move};
 
-/// The number of shards that get another preferred leader at a time, or one for each node.
-const LEADERS_AT_ONCE: usize = 16;
 /// The number of large replicas that a node gets at a time, and that it gives away.
 const MOVES_AT_ONCE: usize = 1;
 /// A smaller difference in fullness moves nothing. So sizes that waver don't move replicas back.
@@ -234,82 +230,7 @@ impl Balancer<'_, '_> {
     }
 }
 
-/// Other preferred leaders, so that each node leads its share of each table, and of all tables.
-pub(super) fn leaders(cluster: &Cluster<'_>) -> Vec<(ShardId, Step)> {
-    fn preferred(table: &Table) -> impl Iterator<Item = &NodeId> {
-        table.shards.iter().filter_map(|shard| shard.nodes.first())
-    }
-    let mut overall = count(cluster.tables().flat_map(preferred));
-    let mut steps = Vec::new();
-    for table in cluster.tables() {
-        let mut led = count(preferred(table));
-        for (id, shard) in table.shard_ids() {
-            let Some((&from, (leader, group))) = shard.nodes.first().zip(cluster.group(id)) else {
-                continue;
-            };
-            let gain = |to| {
-                (
-                    surplus(&led, from, NodeId(to)),
-                    surplus(&overall, from, NodeId(to)),
-                )
-            };
-            let stays_home = cluster.is_home(id, from);
-            let voters = group.voters.iter();
-            let best = voters
-                .filter(|it| !stays_home || cluster.is_home(id, NodeId(it.node)))
-                .max_by_key(|voter| gain(voter.node));
-            if let Some(&voter) = best.filter(|voter| gain(voter.node) >= (1, 2))
-                && cluster.level(leader) >= Some(Level::GROWING_GROUPS)
-                && steps.len() < leaders_at_once(cluster)
-                && may_change(cluster, id, shard)
-            {
-                for counts in [&mut led, &mut overall] {
-                    *counts.entry(from).or_default() -= 1;
-                    *counts.entry(NodeId(voter.node)).or_default() += 1;
-                }
-                steps.push((id, Step::Change(Change::Prefer(voter))));
-            }
-        }
-    }
-    steps
-}
-
-/// A preferred leader at the shard's home, if the present one is elsewhere. That happens after a
-/// change of the tag, and to one child of each split.
-///
-/// This needs no healthy cluster, so that an operator can move the home out of a lost zone.
-pub(super) fn homeward(cluster: &Cluster<'_>, id: ShardId, shard: &Shard) -> Option<Step> {
-    if !cluster.has_home_voter(id, shard, None) || cluster.is_home(id, *shard.nodes.first()?) {
-        return None;
-    }
-    let (leader, group) = cluster.group(id)?;
-    let can_lead = |node| cluster.is_home(id, node) && cluster.works(id, node);
-    let voter = group.voters.iter().find(|it| can_lead(NodeId(it.node)))?;
-    let is_ready = cluster.level(leader) >= Some(Level::GROWING_GROUPS)
-        && may_change(cluster, id, shard)
-        // A node creates its replica of a new table only until the group's first change.
-        && !shard.nodes.iter().any(|&it| cluster.is_damaged(id, it));
-    is_ready.then_some(Step::Change(Change::Prefer(*voter)))
-}
-
-pub(super) fn leaders_at_once(cluster: &Cluster<'_>) -> usize {
-    LEADERS_AT_ONCE.max(cluster.snapshot.live.len())
-}
-
 /// A damaged replica can't be copied, and may wait for an operator.
-fn may_change(cluster: &Cluster<'_>, id: ShardId, shard: &Shard) -> bool {
+pub(super) fn may_change(cluster: &Cluster<'_>, id: ShardId, shard: &Shard) -> bool {
     !cluster.is_splitting(id) && !shard.nodes.iter().any(|&it| cluster.is_unsound(id, it))
-}
-
-fn count<'a>(nodes: impl Iterator<Item = &'a NodeId>) -> BTreeMap<NodeId, i64> {
-    let mut counts = BTreeMap::new();
-    for &node in nodes {
-        *counts.entry(node).or_default() += 1;
-    }
-    counts
-}
-
-/// How many more `from` has than `to`.
-fn surplus(counts: &BTreeMap<NodeId, i64>, from: NodeId, to: NodeId) -> i64 {
-    counts.get(&from).unwrap_or(&0) - counts.get(&to).unwrap_or(&0)
 }

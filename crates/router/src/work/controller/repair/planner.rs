@@ -31,7 +31,7 @@ use model::{NodeId, Shard, ShardId, Table, TableId};
 
 use super::nodes::Nodes;
 use super::step::Step;
-use super::{balance, holes};
+use super::{balance, holes, leaders};
 use crate::core::data_nodes::describe::placed;
 use crate::core::data_nodes::replicas::{Change, PlannedChange};
 use crate::core::directory::{Snapshot, nodes_of};
@@ -115,7 +115,7 @@ impl Planner {
         // Small shards take seconds, and must not wait hours for large ones.
         shards.sort_by_cached_key(|&(working, id, ..)| (working, cluster.bytes(id)));
         let (mut steps, mut is_healthy, mut is_moving) = (Vec::new(), true, false);
-        let mut homeward = balance::leaders_at_once(cluster);
+        let mut homeward = leaders::leaders_at_once(cluster);
         for (working, id, shard, replicas) in shards {
             let (group, replicas) = (cluster.group(id).map(|it| it.1), replicas as usize);
             let mut step = group.and_then(|group| self.next(cluster, id, shard, replicas, group));
@@ -123,7 +123,7 @@ impl Planner {
                 group.version == shard.version && new_node(shard, group).is_none()
             });
             if step.is_none() && is_settled && homeward > 0 {
-                step = balance::homeward(cluster, id, shard);
+                step = leaders::homeward(cluster, id, shard);
                 homeward -= usize::from(step.is_some());
             }
             is_healthy &= if let Some(leaving) = shard.leaving {
@@ -140,7 +140,7 @@ impl Planner {
         if is_healthy && !is_held && now >= self.balance_at {
             steps.extend(balance::replicas(cluster, &mut self.nodes));
             if steps.is_empty() && !is_moving {
-                steps = balance::leaders(cluster);
+                steps = leaders::balance(cluster);
                 if steps.is_empty() {
                     self.balance_at = now + self.timing.balance_every;
                 }

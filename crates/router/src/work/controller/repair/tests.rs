@@ -3,6 +3,7 @@
 
 mod holes;
 mod home;
+mod leaders;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
