@@ -197,7 +197,7 @@ pub enum Command {
     FreeName(commands::free_name::Args),
     /// Move one replica to another data node
     MoveReplica(commands::move_replica::Args),
-    /// Split one shard into two
+    /// Split one shard, or widen a table to N shards
     SplitShard(commands::split_shard::Args),
     /// Rebuild a shard from its last replica; this can lose writes
     RecoverShard(commands::recover_shard::Args),

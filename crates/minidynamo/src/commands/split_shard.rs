@@ -1,4 +1,6 @@
-//! `split-shard TABLE SHARD [--at HASH]`
+//! `split-shard TABLE SHARD [--at HASH]` and `split-shard TABLE --to N`
+
+mod widen;
 
 use api::v1::SplitShardResponse;
 use serde_json::json;
@@ -7,16 +9,23 @@ use super::Context;
 use crate::failure::Failure;
 use crate::{number, output};
 
+/// From this number on, the cluster begins no split in a table.
+const MOST_SHARDS: u64 = 4000;
+
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Name of the table
     pub table: String,
     /// Number of the shard, from describe-table
-    #[arg(value_parser = number::any::<u32>)]
-    pub shard: u32,
+    #[arg(value_parser = number::any::<u32>, required_unless_present = "to")]
+    pub shard: Option<u32>,
     /// First hash of the upper shard [default: the one that halves the bytes]
     #[arg(long, value_name = "HASH", value_parser = parse_hash)]
     pub at: Option<u64>,
+    /// Instead of one shard, halve the widest ones until the table has this many
+    #[arg(long, value_name = "N", conflicts_with_all = ["shard", "at"])]
+    #[arg(value_parser = number::within::<usize>(1..=MOST_SHARDS))]
+    pub to: Option<usize>,
 }
 
 /// Demands all digits, because `8000` would be far from the middle.
@@ -26,11 +35,14 @@ fn parse_hash(text: &str) -> Result<u64, &'static str> {
     hash.ok_or("a hash has 16 hexadecimal digits, as in describe-table --wide")
 }
 
-/// Returns once the table's description has the two new shards.
+/// Returns once the table's description has the new shards.
 pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
-    let Args { table, shard, at } = args;
+    let table = &args.table;
+    let Some(shard) = args.shard else {
+        return widen::run(table, args.to.unwrap_or_default(), context).await;
+    };
     let SplitShardResponse { lower, upper, at } =
-        context.client.split_shard(table, *shard, *at).await?;
+        context.client.split_shard(table, shard, args.at).await?;
     let at = format!("{at:016x}");
     output::print(&if context.json() {
         json!({"table": table, "shard": shard, "lower": lower, "upper": upper, "at": at})
