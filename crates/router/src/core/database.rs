@@ -36,7 +36,6 @@ mod route;
 mod searches;
 mod streams;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -44,7 +43,7 @@ use ::dynamodb::access::Right;
 use api::Error;
 use environment::Memory;
 use locks::watch;
-use model::Table;
+use model::{Consistency, Table};
 use rpc::ConnectionPool;
 
 use self::call::Call;
@@ -68,6 +67,7 @@ use crate::core::responses::Responses;
 use crate::core::serving;
 use crate::core::session::Sessions;
 use crate::core::tables::describe;
+use crate::core::tables::estimates::{self, Estimates, Sizes};
 use crate::core::transaction::Transactions;
 
 /// See the [module](self).
@@ -95,6 +95,7 @@ pub(crate) struct Database {
     no_dynamodb: Option<String>,
     request_ids: RequestIds,
     surveys: Surveys,
+    estimates: Estimates,
 }
 
 impl Database {
@@ -128,6 +129,7 @@ impl Database {
                 backup_key: Arc::default(),
             },
             surveys: Surveys::default(),
+            estimates: Estimates::default(),
             activity: Activity::new(Arc::clone(&directory)),
             reach: serving::Reach::new(
                 Arc::clone(&directory),
@@ -197,16 +199,20 @@ impl Database {
     }
 
     /// The number of items and their size: of the table, and of each index by name.
-    pub(crate) async fn table_sizes(
-        &self,
-        call: Call<'_>,
-        table: &Table,
-    ) -> Result<((u64, u64), BTreeMap<String, (u64, u64)>), Error> {
+    pub(crate) async fn table_sizes(&self, call: Call<'_>, table: &Table) -> Result<Sizes, Error> {
         let admin = self.admin(call, Some(&table.name), Right::Read)?;
+        let is_wide = estimates::is_wide(&self.directory.snapshot(), table);
+        // A consistent read would wake each idle shard.
+        let consistency = Consistency::strong_if(!is_wide);
         let progress =
             |shard, consistency, deadline| admin.read_progress(table, shard, consistency, deadline);
-        let indexes = describe::index_sizes(admin, table, progress, call.deadline);
-        Ok(tokio::join!(describe::size(admin, table), indexes))
+        let indexes = describe::index_sizes(admin, table, consistency, progress, call.deadline);
+        let ask = async { tokio::join!(describe::size(admin, table), indexes) };
+        Ok(if is_wide {
+            self.estimates.share(table, Box::pin(ask)).await
+        } else {
+            ask.await
+        })
     }
 
     pub(crate) async fn status(&self, call: Call<'_>) -> Result<Status, Error> {

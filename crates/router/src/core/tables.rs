@@ -9,6 +9,7 @@ pub(crate) mod cover;
 pub(crate) mod create;
 pub(crate) mod delete;
 pub(crate) mod describe;
+pub(crate) mod estimates;
 pub(crate) mod held_names;
 pub(crate) mod list;
 pub(crate) mod lost_settings;

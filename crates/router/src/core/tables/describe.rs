@@ -263,6 +263,7 @@ fn size_in(replicas: &ByTable<'_>, table: &Table) -> (u64, u64) {
 pub(crate) async fn index_sizes<F: Future<Output = Result<(Features, Progress), Error>> + Send>(
     admin: &Admin,
     table: &Table,
+    consistency: Consistency,
     progress: impl Fn(u32, Consistency, Instant) -> F + Sync,
     deadline: Instant,
 ) -> BTreeMap<String, (u64, u64)> {
@@ -280,9 +281,11 @@ pub(crate) async fn index_sizes<F: Future<Output = Result<(Features, Progress), 
     let progress = |shard: &Shard| {
         let number = shard.number;
         async move {
-            match read(number, Consistency::Strong).await {
+            match read(number, consistency).await {
                 // A shard without a leader still has its entries.
-                Err(_) => read(number, Consistency::Eventual).await,
+                Err(_) if consistency == Consistency::Strong => {
+                    read(number, Consistency::Eventual).await
+                }
                 found => found,
             }
         }
