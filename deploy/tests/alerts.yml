@@ -32,6 +32,11 @@ tests:
       - {series: 'minidynamo_zookeeper_connected{cluster="a"}', values: 1x120}
       - {series: 'minidynamo_zookeeper_certificate_expiry_timestamp_seconds{cluster="a"}', values: 2700000x120}
       - {series: 'minidynamo_requests_total{cluster="a",outcome="ok"}', values: 0+9x120}
+      - {series: 'minidynamo_node_work_total{cluster="a",instance="1"}', values: 0+600000x120}
+      - {series: 'minidynamo_node_work_total{cluster="a",instance="2"}', values: 0+500000x120}
+      - {series: 'minidynamo_node_work_total{cluster="b",instance="1"}', values: 0+6000x120}
+      - {series: 'minidynamo_node_work_total{cluster="b",instance="2"}', values: 0x120}
+      - {series: 'minidynamo_node_work_total{cluster="b",instance="3"}', values: 0x120}
 
       - {series: 'up{cluster="Absent",job="minidynamo"}', values: 1x9 stale}
       - {series: 'minidynamo_shards{cluster="NoRouter",part="router"}', values: 0x120}
@@ -66,6 +71,9 @@ tests:
       - {series: 'minidynamo_disk_limit{cluster="DiskIsTheLimit"}', values: 1x120}
       - {series: 'minidynamo_follower_lag_entries{cluster="FollowerBehind"}', values: 10001x120}
       - {series: 'minidynamo_index_lag_seconds{cluster="IndexBehind"}', values: 31x120}
+      - {series: 'minidynamo_node_work_total{cluster="NodeBusy",instance="1"}', values: 0+600000x120}
+      - {series: 'minidynamo_node_work_total{cluster="NodeBusy",instance="2"}', values: 0+100000x120}
+      - {series: 'minidynamo_node_work_total{cluster="NodeBusy",instance="3"}', values: 0+100000x120}
       - {series: 'minidynamo_ttl_overdue_seconds{cluster="TtlBehind"}', values: 3601x120}
       - {series: 'minidynamo_backup_lag_seconds{cluster="BackupsBehind",table="t"}', values: 301x120}
       - {series: 'minidynamo_backup_lag_seconds{cluster="HistoriesPaused",table="t"}', values: 70x120}

@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 use crate::damage::Damage;
 use crate::stalls::Stalls;
 use crate::stream_reads::StreamReads;
+use crate::work_meter::WorkMeter;
 
 /// Limits a wait, because an item may expire in a million years.
 const LONGEST_WAIT: Duration = Duration::from_hours(24);
@@ -52,6 +53,7 @@ pub(crate) struct Board {
     pub(crate) damage: Damage,
     pub(crate) stalls: Stalls,
     pub(crate) stream_reads: StreamReads,
+    pub(crate) work: WorkMeter,
     /// The number of expired items that this node's leaders have deleted.
     pub(crate) expired_items: AtomicU64,
     /// Since when shards have too many expired items, on the monotonic clock.

@@ -84,6 +84,7 @@ impl Forwarder {
                     incarnation: self.process.1,
                 }))
             }
+            Some(Shortcut::IfApplied(index)) => Some(operation::Shortcut::IfApplied(index.0)),
             Some(Shortcut::AtLeast(_)) | None => None,
         };
         let operation = internal::Operation {

@@ -72,6 +72,7 @@ mod testing;
 mod tuning;
 mod upkeep;
 pub mod wire;
+mod work_meter;
 pub mod worker;
 
 pub use device::{DataDirError, Lock, MemoryStorage, Place, RealStorage, SizedStorage, Storage};

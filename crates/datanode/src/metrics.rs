@@ -49,6 +49,8 @@ pub struct Metrics {
     pub expired_items: u64,
     /// For how long one of them has had too many expired items, or its search has stalled.
     pub expiry_overdue: Duration,
+    /// The work of its replicas in the units of `top`, since the node's start.
+    pub work: u64,
     /// The size of the change logs, in bytes.
     pub change_log_bytes: u64,
     /// The memory of the codes of vector indexes, in bytes.
@@ -125,6 +127,7 @@ impl MetricsSource {
             index_lag: lags.index,
             expired_items: self.board.expired_items.load(Ordering::Relaxed),
             expiry_overdue: lags.expiry,
+            work: self.board.work.total_work(),
             change_log_bytes: self.board.change_log_bytes.load(Ordering::Relaxed),
             vector_code_bytes: self.codes.used(),
             wrong_clock: self.board.wrong_clock.load(Ordering::Relaxed),

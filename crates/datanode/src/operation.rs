@@ -167,6 +167,8 @@ pub struct Request {
 pub enum Shortcut {
     /// The caller only needs its own writes, which the log has up to this index.
     AtLeast(Index),
+    /// The same for a busy key. The read does not wait for a replica that lacks the index.
+    IfApplied(Index),
     /// A follower has forwarded the read.
     Vouched(Voucher),
 }

@@ -195,10 +195,15 @@ impl ReplicaReaders {
         };
     }
 
+    /// A replica's last known leader.
+    pub(crate) fn leader(&self, shard: ShardId) -> Option<NodeId> {
+        self.shared.leaders.lock().get(&shard).copied()
+    }
+
     /// Whether this node is a replica's last known leader. If it is cut off, it may have been
     /// deposed.
     pub(crate) fn is_led_by(&self, shard: ShardId, node: NodeId) -> bool {
-        self.shared.leaders.lock().get(&shard) == Some(&node)
+        self.leader(shard) == Some(node)
     }
 
     /// The replicas of a table that this node leads, and that are neither sealed nor retired.
@@ -268,10 +273,12 @@ impl ReplicaReaders {
             Some(Replica::Serving(..)) if !even_if_behind && !ages_hold => Ok(behind(Index(0))),
             Some(Replica::Serving(reader, _)) => {
                 self.shared.eventual_reads.fetch_add(1, Ordering::Relaxed);
-                match reader.get_at_once(key) {
-                    Some(item) => item.map(Response::Item).map_err(|error| unreadable(&error)),
-                    None => return EventualRead::NeedsDisk(reader),
-                }
+                let Some(item) = reader.get_at_once(key) else {
+                    return EventualRead::NeedsDisk(reader);
+                };
+                let answer = item.map(Response::Item).map_err(|error| unreadable(&error));
+                self.board().work.count_get(shard, key, &answer);
+                answer
             }
         })
     }

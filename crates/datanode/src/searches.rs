@@ -12,7 +12,7 @@ use std::time::Duration;
 use api::{Error, Reason};
 use environment::Offload;
 use locks::Mutex;
-use model::{NodeId, Search, ShardId};
+use model::{NodeId, Response, Search, ShardId};
 use shard::{CodeMemory, ReadError, Searcher, Searching, StateMachine, Ticket};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -20,6 +20,7 @@ use tokio::time::{Instant, timeout_at};
 use watchdog::tasks::spawn_owned_on;
 
 use crate::admission::overloaded;
+use crate::board::Board;
 use crate::operation::{Reply, ShardResult};
 use crate::read_error::unreadable;
 use crate::worker::cancelled;
@@ -76,6 +77,7 @@ impl Searches {
         machine: &StateMachine,
         search: Arc<Search>,
         (reply, leader): (Reply, Option<NodeId>),
+        board: Arc<Board>,
         now_millis: u64,
     ) {
         let create = || Searched {
@@ -89,6 +91,7 @@ impl Searches {
         let ended = (replica.searcher.has_ended()).then(|| std::mem::replace(replica, create()));
         let (this, replica, ticket) = (self.clone(), replica.clone(), machine.search_ticket());
         drop(replicas);
+        let shard = machine.shard();
         spawn_owned_on(&self.runtime, async move {
             if let Some(ended) = ended {
                 let _ = this
@@ -96,37 +99,50 @@ impl Searches {
                     .run(move || pulse::unwatched(|| ended.searcher.release()))
                     .await;
             }
-            this.serve(replica, search, ticket, (reply, leader)).await;
+            let answer = this.serve(replica, search, ticket, (reply, leader));
+            if let Some(bytes) = answer.await {
+                board.work.count_unkeyed(shard, bytes as usize);
+            }
         });
     }
 
+    /// Returns how many bytes a successful search has read.
     async fn serve(
         &self,
         replica: Searched,
         search: Arc<Search>,
         ticket: Ticket,
         (reply, leader): (Reply, Option<NodeId>),
-    ) {
+    ) -> Option<u64> {
         if !replica.searcher.is_prepared(ticket) {
             let until = Instant::now() + PREPARE_TIMEOUT;
             let Ok(_preparing) = timeout_at(until, replica.preparing.lock()).await else {
-                return reply.fail(leader, not_prepared());
+                reply.fail(leader, not_prepared());
+                return None;
             };
             let mut prepare = pin!(self.prepare(&replica.searcher, &search, ticket));
             match timeout_at(until, &mut prepare).await {
                 Ok(Ok(())) => {}
-                Ok(Err(error)) => return reply.fail(leader, error),
+                Ok(Err(error)) => {
+                    reply.fail(leader, error);
+                    return None;
+                }
                 Err(_) => {
                     reply.fail(leader, not_prepared());
                     if let Err(error) = prepare.await {
                         tracing::warn!(%error, "can't load a vector index");
                     }
-                    return;
+                    return None;
                 }
             }
         }
         let answer = self.search(replica.searcher, search, &reply).await;
+        let read_bytes = match &answer {
+            Ok(Response::Nearest { read_bytes, .. }) => Some(*read_bytes),
+            _ => None,
+        };
         reply.answer(leader, answer);
+        read_bytes
     }
 
     async fn prepare(

@@ -104,7 +104,7 @@ pub struct ShardId {
 
 impl ShardId {
     /// The id from the two fields of a message.
-    pub fn new(table: u64, number: u32) -> Self {
+    pub const fn new(table: u64, number: u32) -> Self {
         Self {
             table: TableId(table),
             number,

@@ -469,6 +469,15 @@ impl Update {
 }
 
 impl Write {
+    /// The size of its item or update.
+    pub fn sent_bytes(&self) -> usize {
+        match &self.action {
+            Action::Put(item) => item.len(),
+            Action::Update(update) => codec::encoded_len(update),
+            Action::Delete | Action::Keep => 0,
+        }
+    }
+
     /// A write whose response has only the item's version.
     pub fn new(key: Key, action: Action, condition: Condition) -> Self {
         Self {
@@ -649,6 +658,12 @@ impl Read {
             | Self::Collection { .. }
             | Self::Prepared => 0,
             Self::Search { search, .. } => search.usual_bytes(),
+            // Routers send many of these at once, to skip empty shards.
+            Self::Scan { scan, .. } | Self::IndexScan { scan, .. }
+                if scan.limit == 1 && scan.select == Select::Count =>
+            {
+                0
+            }
             Self::Scan { .. }
             | Self::IndexScan { .. }
             | Self::Changes { .. }

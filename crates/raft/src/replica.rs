@@ -126,6 +126,8 @@ struct Leader {
     /// That command followed soon after the previous one, so another is expected soon. Commit
     /// notifications then wait and are sent with the next append.
     is_busy: bool,
+    /// Before this tick, commit notifications never wait.
+    prompt_until: u64,
     /// The tick of the latest request, or of the start of its leadership.
     asked_at: u64,
     reads: Reads,

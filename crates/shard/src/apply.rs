@@ -30,6 +30,7 @@ use super::responses::{self, Responses};
 use super::summary::{Known, Old};
 use super::window::{RequestWindow, Seen};
 use super::work::Work;
+use super::written::{self, ItemWritten};
 use super::{Lineage, Prepared, StateMachine, membership};
 
 impl StateMachine {
@@ -124,6 +125,7 @@ impl StateMachine {
             level: Level::FIRST,
             transactions: Vec::new(),
             checkpoints: Vec::new(),
+            written: Vec::new(),
             absent_token: Cell::new(None),
         };
         let mut applied = Vec::with_capacity(entries.len());
@@ -143,6 +145,7 @@ impl StateMachine {
             meta,
             mut batch,
             transactions,
+            written,
             ..
         } = { step };
         let mut changed = Vec::new();
@@ -160,6 +163,7 @@ impl StateMachine {
         let staged = Staged {
             entries: staged,
             work,
+            written,
             meta,
             applied,
             transactions,
@@ -176,6 +180,8 @@ pub struct Staged {
     pub entries: usize,
     /// The work of their programs.
     pub work: Work,
+    /// What their commands write, in order.
+    pub written: Vec<ItemWritten>,
     meta: ShardMeta,
     applied: Vec<Applied>,
     transactions: Vec<(TransactionId, bool)>,
@@ -215,6 +221,7 @@ pub(super) struct Step<'a> {
     pub(super) transactions: Vec<(TransactionId, bool)>,
     /// The checkpoints of the current entry.
     checkpoints: Vec<u64>,
+    written: Vec<ItemWritten>,
     /// The hash of a token that was just found to have no record.
     pub(super) absent_token: Cell<Option<u128>>,
 }
@@ -322,6 +329,7 @@ impl Step<'_> {
         self.begin_keeping();
         let mut responses = Vec::with_capacity(commands.len());
         for command in commands {
+            written::list(&command, entry.index, &mut self.written);
             responses.push(self.command(command, entry.index)?);
         }
         self.end_entry(entry.index);

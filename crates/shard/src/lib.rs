@@ -91,6 +91,7 @@ pub mod transact;
 mod upkeep;
 pub mod window;
 mod work;
+mod written;
 
 #[cfg(test)]
 mod tests;
@@ -118,6 +119,7 @@ pub use split::{CopyRecords, CopyStep, Halving, Lineage, Retired};
 pub use summary::Summaries;
 pub use window::{RequestWindow, WindowBounds};
 pub use work::Work;
+pub use written::{ItemWritten, Writer};
 
 use commits::Keeping;
 use derived::HotRecords;

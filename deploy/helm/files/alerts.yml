@@ -258,6 +258,15 @@ groups:
           description: "`minidynamo status` names the index. Start the index's data nodes that are down, or add data nodes. Otherwise the cluster will throttle the table's writes."
           manual: docs/reference/indexes.md#global-secondary-indexes
 
+      - alert: MinidynamoNodeBusy
+        expr: rate(minidynamo_node_work_total[5m]) > 2000 and rate(minidynamo_node_work_total[5m]) > on (cluster, namespace) group_left 2 * avg by (cluster, namespace) (rate(minidynamo_node_work_total[5m]))
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A data node has more than twice the mean work
+          description: "`minidynamo top` shows its busiest shards and keys, and `minidynamo status` says why a busy shard does not split."
+          manual: docs/operating/hot-spots.md
+
       - alert: MinidynamoTtlBehind
         expr: minidynamo_ttl_overdue_seconds > 3600
         for: 5m

@@ -30,7 +30,7 @@ pub struct Operation {
     #[prost(oneof = "operation::Kind", tags = "6, 7")]
     pub kind: ::core::option::Option<operation::Kind>,
     /// A consistent read can have one of these. Older nodes ignore it, and the leader asks a majority.
-    #[prost(oneof = "operation::Shortcut", tags = "9, 10")]
+    #[prost(oneof = "operation::Shortcut", tags = "9, 10, 11")]
     pub shortcut: ::core::option::Option<operation::Shortcut>,
 }
 /// Nested message and enum types in `Operation`.
@@ -52,6 +52,10 @@ pub mod operation {
         AtLeast(u64),
         #[prost(message, tag = "10")]
         Voucher(super::Voucher),
+        /// Like `at_least`, for a busy key. A follower that lacks the index passes the read on at once,
+        /// and the leader announces its commits without delay for a while.
+        #[prost(uint64, tag = "11")]
+        IfApplied(u64),
     }
 }
 /// The replica that forwards a read was in this term when it took the read.
@@ -406,6 +410,12 @@ pub struct DescribeRequest {
     /// Return only the `stream_reads` of this shard of `table`. Releases before 0.6.0 ignore this.
     #[prost(uint32, optional, tag = "10")]
     pub stream_reads_of: ::core::option::Option<u32>,
+    /// Also return `work`.
+    #[prost(bool, tag = "21")]
+    pub with_work: bool,
+    /// Also return its `index_keys`.
+    #[prost(bool, tag = "22")]
+    pub with_keys: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListedTable {
@@ -527,6 +537,66 @@ pub struct DescribeResponse {
     /// Releases before 0.7.0 always report that they stay.
     #[prost(enumeration = "Departure", tag = "73")]
     pub departure: i32,
+    /// Absent unless it was requested, and before release 0.7.0.
+    #[prost(message, optional, tag = "74")]
+    pub work: ::core::option::Option<Work>,
+}
+/// What a node's replicas have done lately.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Work {
+    /// The time that the sums cover.
+    #[prost(double, tag = "1")]
+    pub seconds: f64,
+    /// The replicas that had work.
+    #[prost(message, repeated, tag = "2")]
+    pub shards: ::prost::alloc::vec::Vec<ShardWork>,
+    /// The partition keys of indexes that the node's leaders have written most.
+    #[prost(message, repeated, tag = "3")]
+    pub index_keys: ::prost::alloc::vec::Vec<KeyWork>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Sums {
+    #[prost(uint64, tag = "1")]
+    pub reads: u64,
+    #[prost(uint64, tag = "2")]
+    pub writes: u64,
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
+    /// In the units of `minidynamo.v1.TopRow`.
+    #[prost(uint64, tag = "4")]
+    pub work: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ShardWork {
+    #[prost(fixed64, tag = "1")]
+    pub table: u64,
+    #[prost(uint32, tag = "2")]
+    pub shard: u32,
+    /// As far as the replica knows, or 0.
+    #[prost(fixed64, tag = "3")]
+    pub leader: u64,
+    /// The reads that the replica has served, and the writes that it has applied.
+    #[prost(message, optional, tag = "4")]
+    pub all: ::core::option::Option<Sums>,
+    /// The entries of an index that it has written as the leader, without a backfill. Absent if none.
+    #[prost(message, optional, tag = "5")]
+    pub entries: ::core::option::Option<Sums>,
+    /// The work that clients have caused by key: gets, queries, and what it has written as the leader.
+    #[prost(uint64, tag = "6")]
+    pub keyed_work: u64,
+    /// The part of that which belongs to one partition key.
+    #[prost(uint64, tag = "7")]
+    pub hottest_key_work: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyWork {
+    /// The index table.
+    #[prost(fixed64, tag = "1")]
+    pub table: u64,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(message, optional, tag = "3")]
+    pub written: ::core::option::Option<Sums>,
 }
 /// A page of a stream that a replica has served lately.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -253,7 +253,7 @@ pub struct ScanResponse {
     #[prost(message, repeated, tag = "1")]
     pub items: ::prost::alloc::vec::Vec<ScannedItem>,
     /// The key after which the next page starts. Empty if there are no further items. The next page may
-    /// still be empty.
+    /// still be empty. A page that has taken long may have no items, and a key that no item has.
     #[prost(bytes = "bytes", tag = "2")]
     pub next: ::prost::bytes::Bytes,
 }
@@ -873,7 +873,7 @@ pub struct TopResponse {
     /// The number of routers whose requests are included.
     #[prost(uint32, tag = "1")]
     pub routers: u32,
-    /// Which routers are left out, and why.
+    /// Which routers and data nodes are left out, and why.
     #[prost(string, repeated, tag = "2")]
     pub notices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "3")]
@@ -886,6 +886,29 @@ pub struct TopResponse {
     /// Estimated from samples.
     #[prost(message, repeated, tag = "6")]
     pub partition_keys: ::prost::alloc::vec::Vec<TopRow>,
+    /// Only for operators. Empty with `only_this_router`, and before release 0.7.0.
+    #[prost(message, repeated, tag = "7")]
+    pub nodes: ::prost::alloc::vec::Vec<TopNode>,
+}
+/// What the replicas on a data node do: the reads that they serve, and the writes that they apply.
+/// So a write counts on each node of its shard.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TopNode {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    #[prost(double, tag = "3")]
+    pub reads_per_second: f64,
+    #[prost(double, tag = "4")]
+    pub writes_per_second: f64,
+    #[prost(double, tag = "5")]
+    pub bytes_per_second: f64,
+    #[prost(double, tag = "6")]
+    pub work_per_second: f64,
+    /// Its work divided by the mean of the nodes that have answered. 0 if none has work.
+    #[prost(double, tag = "7")]
+    pub times_mean: f64,
 }
 /// Rates of requests. Each item of a batch or transaction counts as a request, and so does a page.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -917,9 +940,13 @@ pub struct TopRow {
     /// A request counts 1 for each 4 KiB that it reads or each KiB that it puts, and at least 1.
     #[prost(double, tag = "9")]
     pub work_per_second: f64,
-    /// The mean duration of a request in the router, including its wait in the queue.
+    /// The mean duration of a request in the router, including its wait in the queue. The writes to an
+    /// index pass no router, so they don't count for this.
     #[prost(double, tag = "10")]
     pub mean_millis: f64,
+    /// For a shard: the address of its leader. Empty if that is not known.
+    #[prost(string, tag = "11")]
+    pub leader: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ZookeeperServer {

@@ -26,6 +26,14 @@ pub(super) struct OfGroup {
 }
 
 impl OfGroup {
+    /// Whether callers wait for an entry, because this replica has proposed it.
+    pub(super) fn is_awaited(&self, entry: Index) -> bool {
+        let found = self
+            .replies
+            .binary_search_by_key(&entry, |(index, _)| *index);
+        found.is_ok()
+    }
+
     /// Removes and returns what follows the first `count` entries.
     pub(super) fn split_off(&mut self, count: usize) -> Option<Self> {
         let next = self.entries.get(count)?.index;

@@ -18,7 +18,13 @@ fn machine(number: u32) -> StateMachine {
 async fn ask(searches: &Arc<Searches>, machine: &StateMachine, now: u64) -> Result<usize, Reason> {
     let sink = Arc::new(Collected::default());
     let reply = Reply::new(sink.clone(), 0, false, None);
-    searches.start(machine, Arc::new(search(&[0.0, 0.0])), (reply, None), now);
+    searches.start(
+        machine,
+        Arc::new(search(&[0.0, 0.0])),
+        (reply, None),
+        Arc::default(),
+        now,
+    );
     loop {
         let answer = sink.0.lock().pop();
         match answer.map(|(_, answer)| answer) {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use api::internal::{
     DescribeRequest, DescribeResponse, ListedTable, QuarantinedReplica, ReplicaStatus as Wire,
-    RoundTrip, ShardName, UndecidedTransaction,
+    RoundTrip, ShardName, UndecidedTransaction, Work,
 };
 use api::v1::ReplicaState;
 use model::{Fate, NodeId, ShardId, TableId, Undecided, split};
@@ -96,6 +96,7 @@ impl Service {
         let departure = *self.readers.board().departure.lock();
         DescribeResponse {
             departure: departure.into(),
+            work: self.work(request),
             tls: protection.tls,
             security_warnings: protection.warnings,
             round_trips: self.round_trips(request),
@@ -149,6 +150,12 @@ impl Service {
             stream_reads: self.readers.board().stream_reads.of(shard, now_millis),
             ..DescribeResponse::default()
         }
+    }
+
+    fn work(&self, request: DescribeRequest) -> Option<Work> {
+        let meter = &self.readers.board().work;
+        let report = || meter.report(request.with_keys, |shard| self.readers.leader(shard));
+        request.with_work.then(report)
     }
 
     fn doubted_tables(&self) -> Vec<u64> {

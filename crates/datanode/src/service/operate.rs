@@ -333,6 +333,9 @@ impl Intake {
                 Offered::AtLeast(index) => {
                     (!needs_leader).then_some(Shortcut::AtLeast(Index(index)))
                 }
+                Offered::IfApplied(index) => {
+                    (!needs_leader).then_some(Shortcut::IfApplied(Index(index)))
+                }
                 Offered::Voucher(voucher) => self.senders.check(voucher).map(Shortcut::Vouched),
             });
         }

@@ -4,6 +4,9 @@
 //! time as a router in its region, so it waits a moment for the index. After that, the read goes to
 //! the leader like any consistent read.
 //!
+//! The queries of a busy key come to all replicas, and never wait: a follower that lacks the index
+//! passes them on at once. That is rare, because they make the leader announce its commits promptly.
+//!
 //! The applier runs a group's jobs in order. So a read sees each entry that was handed out before
 //! it, and each snapshot whose installation was reported.
 
@@ -34,8 +37,11 @@ impl EarlyRead {
 impl Running {
     /// The index from which on this replica may answer the request by itself.
     pub(super) fn sufficient_index(&self, request: &Request) -> Option<Index> {
-        let Some(Shortcut::AtLeast(index)) = request.shortcut else {
-            return None;
+        let index = match request.shortcut? {
+            Shortcut::AtLeast(index) => index,
+            Shortcut::IfApplied(_) if mutant!(BusyKeyUnchecked) => Index(0),
+            Shortcut::IfApplied(index) if index <= self.handed => index,
+            Shortcut::IfApplied(_) | Shortcut::Vouched(_) => return None,
         };
         let is_behind = self.freshness.is_behind(self.is_quiesced);
         (!is_behind || mutant!(OldReplicaHasOwnWrites)).then_some(index)

@@ -8,17 +8,20 @@ import { address } from "../page.js";
 /**
  * @typedef {{table?: string, index?: string, access_key?: string, shard?: number, partition_key?: string,
  *   key_type?: string, work_per_second: number, reads_per_second: number, writes_per_second: number,
- *   failures_per_second: number, bytes_per_second: number, mean_millis: number}} Row
- * @typedef {{routers: number, notices: string[], tables: Row[], access_keys: Row[], shards: Row[], partition_keys: Row[]}} Top
+ *   failures_per_second: number, bytes_per_second: number, mean_millis: number, leader?: string}} Row
+ * @typedef {{address: string, work_per_second: number, reads_per_second: number, writes_per_second: number,
+ *   bytes_per_second: number, times_mean: number}} NodeRow
+ * @typedef {{routers: number, notices: string[], tables: Row[], access_keys: Row[], shards: Row[], partition_keys: Row[],
+ *   nodes: NodeRow[]}} Top
  */
 
 const FIGURES = ["Work", "Reads", "Writes", "Failed", "Data", "Mean time"].map((number) => ({ number }));
 
 /** @param {Row} row */
-function name({ table, index, access_key, shard, partition_key, key_type }) {
+function name({ table, index, access_key, shard, partition_key, key_type, leader }) {
   if (!table) return [access_key];
   const place = [h("a", { href: address(["tables", table]) }, table), index && ` / ${index}`];
-  if (shard !== undefined) return [`Shard ${shard}`, h("small", {}, " of ", place)];
+  if (shard !== undefined) return [`Shard ${shard}`, h("small", {}, " of ", place, leader && `, led by ${leader}`)];
   if (partition_key === undefined) return place;
   return [h("span", { class: `value type-${key_type}`, title: partition_key }, partition_key), h("small", {}, " in ", place)];
 }
@@ -39,6 +42,21 @@ function list(subject, rows, total, remark) {
   ]);
   const title = `${subject}s`;
   return rows.length > 0 && card(title, h("span", { class: "hint" }, remark), dataTable(title, [subject, "Share", ...FIGURES], cells));
+}
+
+/** @param {NodeRow[]} rows The busiest is the first. */
+function nodes(rows) {
+  const most = rows[0]?.work_per_second ?? 0;
+  const cells = rows.map((row) => [
+    row.address,
+    h("progress", { "aria-label": "Work against the busiest node", max: most, value: row.work_per_second }),
+    ...[row.work_per_second, row.reads_per_second, row.writes_per_second].map(short),
+    bytes(row.bytes_per_second),
+    row.times_mean.toFixed(2),
+  ]);
+  const figures = ["Work", "Reads", "Writes", "Data", "Times the mean"].map((number) => ({ number }));
+  const remark = h("span", { class: "hint" }, "A write counts on each node of its shard");
+  return most > 0 && card("Data nodes", remark, dataTable("Data nodes", ["Data node", "Share", ...figures], cells));
 }
 
 /** @param {import("../page.js").Page} page */
@@ -67,6 +85,7 @@ export function topView(page) {
       list("Access key", top.access_keys, total),
       list("Partition key", top.partition_keys, total, "Estimated from samples"),
       list("Shard", top.shards, total, "Estimated from samples"),
+      nodes(top.nodes),
     );
     return 2000;
   });

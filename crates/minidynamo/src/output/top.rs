@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use api::v1::{TopResponse, TopRow};
+use api::v1::{TopNode, TopResponse, TopRow};
 
 use super::table::{self, Column, cell};
 use super::units;
@@ -10,7 +10,7 @@ use super::units;
 /// Longer names lose their middle, because keys often differ only at one end.
 const NAME_CHARACTERS: usize = 37;
 
-/// A headline, the routers that are left out, and up to `most` rows of each list. `wide` shows all
+/// A headline, the processes that are left out, and up to `most` rows of each list. `wide` shows all
 /// columns and whole names.
 pub fn lists(top: &TopResponse, most: usize, wide: bool) -> String {
     let is_idle = top.tables.is_empty() && top.access_keys.is_empty();
@@ -39,7 +39,28 @@ pub fn lists(top: &TopResponse, most: usize, wide: bool) -> String {
             );
         }
     }
+    if top.nodes.iter().any(|it| it.work_per_second > 0.0) {
+        let _ = write!(text, "\n{}", nodes(&top.nodes[..most.min(top.nodes.len())]));
+    }
     text
+}
+
+fn nodes(rows: &[TopNode]) -> String {
+    let mut columns = vec![Column::Text("DATA NODE")];
+    columns.extend(["WORK", "READS", "WRITES", "DATA", "TIMES MEAN"].map(Column::Number));
+    let mut shown = table::new(&columns);
+    for row in rows {
+        let cells = [
+            one_line(&row.address, true),
+            figure(row.work_per_second),
+            figure(row.reads_per_second),
+            figure(row.writes_per_second),
+            units::bytes(row.bytes_per_second as u64),
+            format!("{:.2}", row.times_mean),
+        ];
+        shown.add_row(cells.map(cell));
+    }
+    table::render(&shown)
 }
 
 fn list(names: &[&'static str], rows: &[TopRow], wide: bool) -> String {
@@ -48,6 +69,8 @@ fn list(names: &[&'static str], rows: &[TopRow], wide: bool) -> String {
     let count = if wide || names.len() == 1 { 6 } else { 5 };
     let mut columns: Vec<_> = names.iter().copied().map(Column::Text).collect();
     columns.extend(figures.into_iter().take(count).map(Column::Number));
+    let has_leaders = rows.iter().any(|it| !it.leader.is_empty());
+    columns.extend(has_leaders.then_some(Column::Text("LEADER")));
     let mut shown = table::new(&columns);
     for row in rows {
         let table = match &*row.index {
@@ -64,7 +87,12 @@ fn list(names: &[&'static str], rows: &[TopRow], wide: bool) -> String {
             units::bytes(row.bytes_per_second as u64),
         ];
         let names = names.map(|name| one_line(name, wide));
-        shown.add_row(names.chain(figures.into_iter().take(count)).map(cell));
+        let leader = has_leaders.then(|| match &*row.leader {
+            "" => "-".to_owned(),
+            address => one_line(address, true),
+        });
+        let cells = names.chain(figures.into_iter().take(count)).chain(leader);
+        shown.add_row(cells.map(cell));
     }
     table::render(&shown)
 }
@@ -94,6 +122,30 @@ fn one_line(name: &str, wide: bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn shards_end_with_their_leaders_and_the_nodes_come_last() {
+        let top = TopResponse {
+            shards: vec![TopRow {
+                table: "people".to_owned(),
+                name: "3".to_owned(),
+                leader: "a:7500".to_owned(),
+                ..TopRow::default()
+            }],
+            nodes: vec![TopNode {
+                address: "a:7500".to_owned(),
+                work_per_second: 50.0,
+                times_mean: 2.5,
+                ..TopNode::default()
+            }],
+            ..TopResponse::default()
+        };
+        let text = lists(&top, 2, false);
+        let words = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
+        let lines: Vec<_> = text.lines().map(words).collect();
+        assert_eq!(lines[3], "3 people 0 0 0 0 0 a:7500");
+        assert_eq!(lines[6], "a:7500 50 0 0 0 B 2.50");
+    }
 
     #[test]
     fn each_row_is_one_line_whatever_its_key() {

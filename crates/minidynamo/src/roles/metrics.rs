@@ -537,6 +537,13 @@ fn add_node(text: &mut Exposition, metrics: &datanode::Metrics) {
         metrics.index_lag.as_secs_f64(),
     );
     text.add(
+        "minidynamo_node_work_total",
+        "counter",
+        "The reads that the replicas have served and the writes that they have applied, in the units of `top`.",
+        &[],
+        metrics.work,
+    );
+    text.add(
         "minidynamo_ttl_deleted_items_total",
         "counter",
         "Expired items that the leaders on this node have deleted.",

@@ -274,6 +274,7 @@ impl Replica {
             heartbeat_elapsed: 0,
             added_at: None,
             is_busy: false,
+            prompt_until: 0,
             asked_at: self.time.now,
             reads: Reads::default(),
             lease: Lease::default(),

@@ -6,6 +6,7 @@
 //!
 //! An idle leader announces a new commit index at once. Under load, the announcement waits for the
 //! next append, but at most one tick. Otherwise half of all messages would carry nothing else.
+//! [`Replica::announce_promptly`] turns that off while followers need the news.
 //!
 //! # Flow control
 //!
@@ -30,6 +31,8 @@ use crate::{
 
 /// A repeated probe has its entries only if they fit into a packet. That saves a round trip.
 const MOST_REPEATED_BYTES: usize = 1024;
+/// How long [`Replica::announce_promptly`] lasts.
+const PROMPT_TICKS: u64 = 4;
 
 impl Replica {
     /// Adds a command to the log. The command is committed when an entry of this term *and* index
@@ -66,6 +69,15 @@ impl Replica {
         Ok(self.add_entry(EntryKind::Noop, Bytes::new()).index)
     }
 
+    /// Makes a leader announce each new commit index at once for some ticks, also under load. Call
+    /// it while followers serve reads that need the latest entries.
+    pub fn announce_promptly(&mut self) {
+        if let State::Leader(leader) = &mut self.state {
+            self.unsent |= leader.prompt_until <= self.time.now;
+            leader.prompt_until = self.time.now + PROMPT_TICKS;
+        }
+    }
+
     /// Sends each follower the entries that it lacks, within its window, and new commit indexes and
     /// read rounds.
     pub(super) fn replicate(&mut self) {
@@ -74,6 +86,7 @@ impl Replica {
         };
         let last = self.log.last().index;
         let read_sequence = leader.reads.sequence;
+        let is_prompt = !leader.is_busy || self.time.now < leader.prompt_until;
         for (&to, follower) in &mut leader.followers {
             let mut send = |body| {
                 let message = Message {
@@ -133,7 +146,7 @@ impl Replica {
                 }
             }
             let committed = known_committed(&self.log, follower);
-            let news = committed > follower.commit_sent && !leader.is_busy;
+            let news = committed > follower.commit_sent && is_prompt;
             if news || read_sequence > follower.read_sent {
                 send(heartbeat(
                     follower,

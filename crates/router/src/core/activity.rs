@@ -6,28 +6,26 @@
 //!
 //! | part | does |
 //! |---|---|
-//! | [`load`] | sums up requests over the last seconds |
+//! | [`nodes`] | adds what only data nodes know |
 //! | [`report`] | lists the busiest, with their names |
 //! | [`series`] | counts for the metrics of a bounded number of tables |
-//! | [`sketch`] | samples requests, and finds the busiest among many |
 //! | [`slow`] | logs slow requests |
 
-pub(crate) mod load;
+pub(crate) mod nodes;
 pub(crate) mod report;
 pub(crate) mod series;
-mod sketch;
 pub(crate) mod slow;
 
 use std::sync::Arc;
 
 use locks::{Mutex, MutexGuard};
+use meter::load::slot_at;
+use meter::{Load, Sampler, Window};
 use model::{KeyHash, TableId};
 use rustc_hash::FxHashMap;
 use tokio::time::Instant;
 
-use self::load::{Load, Window, slot_at};
 use self::series::{AllSeries, Series, TableMetrics};
-use self::sketch::{Sampler, Sketch};
 use crate::core::directory::Directory;
 use crate::core::responses::Cause;
 
@@ -71,6 +69,9 @@ struct TableCounts {
     recent: Window<Load>,
     series: Option<Box<Series>>,
 }
+
+/// Of something in a table.
+type Sketch = meter::Sketch<(TableId, u64), 256>;
 
 #[derive(Default, Clone)]
 struct Sketches {

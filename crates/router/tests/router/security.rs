@@ -348,6 +348,7 @@ async fn top_and_status_cover_all_routers_within_the_callers_rights() {
         for (id, expected) in [("operator", all), ("stranger", own)] {
             let top = client(router, id).top(0).await.unwrap();
             assert_eq!(top.routers, 2, "{top:?}");
+            assert_eq!(top.nodes.is_empty(), id == "stranger", "{top:?}");
             let lists = [top.tables, top.shards, top.access_keys, top.partition_keys];
             assert_eq!(lists.map(names), expected, "{id}");
         }

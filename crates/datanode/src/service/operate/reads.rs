@@ -9,7 +9,7 @@ use shard::ReadHandle;
 
 use super::Intake;
 use crate::admission::overloaded;
-use crate::operation::{Reply, ReplySink as _};
+use crate::operation::{Reply, ReplySink as _, ShardResult};
 use crate::replica_readers::{self, ReplicaReaders};
 use crate::service::lanes::Work;
 
@@ -39,10 +39,27 @@ fn if_wanted(reply: Reply) -> Option<Reply> {
     None
 }
 
+fn get(readers: &ReplicaReaders, reader: &ReadHandle, key: &Key) -> ShardResult {
+    let answer = replica_readers::get(reader, key);
+    readers.board().work.count_get(reader.shard(), key, &answer);
+    answer
+}
+
+/// `None` if the page needs a thread.
+fn small_page(readers: &ReplicaReaders, reader: &ReadHandle, read: &Read) -> Option<ShardResult> {
+    let page = Ok(Response::Page(reader.small_page(read)?));
+    readers.board().work.count_read(reader.shard(), read, &page);
+    Some(page)
+}
+
 fn read_page(readers: &ReplicaReaders, (reply, reader, read): (Reply, ReadHandle, Read)) {
     if let Some(reply) = if_wanted(reply) {
         let page = replica_readers::page(reader.items(), &read);
         readers.board().damage.note_read(reader.shard(), &page);
+        readers
+            .board()
+            .work
+            .count_read(reader.shard(), &read, &page);
         reply.answer(None, page);
     }
 }
@@ -62,9 +79,10 @@ impl Intake {
     fn prepare(&self, read: &DiskRead) -> Result<Work, Error> {
         let (correlation, reader, key) = read.clone();
         let reply = self.reply(correlation, key.bytes())?;
+        let readers = self.readers.clone();
         Ok(Box::new(move || {
             if let Some(reply) = if_wanted(reply) {
-                reply.answer(None, replica_readers::get(&reader, &key));
+                reply.answer(None, get(&readers, &reader, &key));
             }
         }))
     }
@@ -99,7 +117,7 @@ impl Intake {
             self.offload.try_in_place(|| {
                 for (correlation, reader, key) in reads.drain(..) {
                     self.sink
-                        .answer(correlation, None, replica_readers::get(&reader, &key));
+                        .answer(correlation, None, get(&self.readers, &reader, &key));
                 }
             });
         }
@@ -122,9 +140,8 @@ impl Intake {
             if pages.group.len() == GROUP {
                 self.start_pages(pages);
             }
-        } else if let Some(page) = reader.small_page(read) {
-            self.sink
-                .answer(correlation, None, Ok(Response::Page(page)));
+        } else if let Some(page) = small_page(&self.readers, &reader, read) {
+            self.sink.answer(correlation, None, page);
         } else {
             let reply = self.reply(correlation, bytes + read.page_bytes())?;
             let (readers, query) = (self.readers.clone(), (reply, reader, read.clone()));
@@ -148,8 +165,8 @@ impl Intake {
                 let Some(reply) = if_wanted(reply) else {
                     continue;
                 };
-                if let Some(page) = reader.small_page(&read) {
-                    reply.answer(None, Ok(Response::Page(page)));
+                if let Some(page) = small_page(&readers, &reader, &read) {
+                    reply.answer(None, page);
                     continue;
                 }
                 let readers = readers.clone();

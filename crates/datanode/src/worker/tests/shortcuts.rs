@@ -92,3 +92,29 @@ pub(super) fn a_follower_with_old_data_does_not_answer_for_any_index() {
     let read = at_least(&mut harness, follower, 0);
     assert_eq!(harness.reason(read), Some(api::Reason::NoQuorum));
 }
+
+#[test]
+fn a_follower_that_lacks_the_index_passes_the_query_of_a_busy_key_on_at_once() {
+    let (mut harness, leader, [follower, _]) = written();
+    harness.cut_link(leader, follower);
+    harness.settle_write(leader, "a", "2");
+    let index = Index(harness.status(leader).last_index);
+    let read = harness.ask_with(follower, get("a"), Shortcut::IfApplied(index));
+    harness.settle();
+    assert_eq!(harness.value(read).unwrap(), "2");
+}
+
+#[test]
+fn the_queries_of_a_busy_key_make_a_busy_leader_announce_its_commits() {
+    let (mut harness, leader, [follower, _]) = written();
+    harness.ask_with(leader, get("a"), Shortcut::IfApplied(Index(0)));
+    for value in ["2", "3"] {
+        harness.ask(leader, put("a", value));
+        harness.settle();
+    }
+    let index = Index(harness.status(leader).last_index);
+    harness.pause(leader, true);
+    let read = harness.ask_with(follower, get("a"), Shortcut::IfApplied(index));
+    harness.settle();
+    assert_eq!(harness.value(read).unwrap(), "3");
+}

@@ -1,6 +1,6 @@
 //! The JSON document of `top`.
 
-use api::v1::{TopResponse, TopRow};
+use api::v1::{TopNode, TopResponse, TopRow};
 use serde::Serialize;
 
 use super::render;
@@ -13,6 +13,18 @@ struct Document<'a> {
     access_keys: Vec<Row<'a>>,
     shards: Vec<Row<'a>>,
     partition_keys: Vec<Row<'a>>,
+    nodes: Vec<Node<'a>>,
+}
+
+#[derive(Serialize)]
+struct Node<'a> {
+    id: &'a str,
+    address: &'a str,
+    work_per_second: f64,
+    reads_per_second: f64,
+    writes_per_second: f64,
+    bytes_per_second: f64,
+    times_mean: f64,
 }
 
 #[derive(Serialize)]
@@ -31,6 +43,8 @@ struct Row<'a> {
     failures_per_second: f64,
     bytes_per_second: f64,
     mean_millis: f64,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    leader: &'a str,
 }
 
 #[derive(Serialize)]
@@ -41,7 +55,7 @@ enum Name<'a> {
     PartitionKey(&'a str),
 }
 
-/// The busiest tables, access keys, shards and partition keys.
+/// The busiest tables, access keys, shards, partition keys and data nodes.
 pub fn top(top: &TopResponse) -> String {
     render(&Document {
         routers: top.routers,
@@ -50,11 +64,27 @@ pub fn top(top: &TopResponse) -> String {
         access_keys: list(&top.access_keys, |id| Some(Name::AccessKey(id))),
         shards: list(&top.shards, |number| number.parse().ok().map(Name::Shard)),
         partition_keys: list(&top.partition_keys, |key| Some(Name::PartitionKey(key))),
+        nodes: top.nodes.iter().map(node).collect(),
     })
 }
 
+fn round(value: f64) -> f64 {
+    (value * 1000.0).round() / 1000.0
+}
+
+fn node(row: &TopNode) -> Node<'_> {
+    Node {
+        id: &row.id,
+        address: &row.address,
+        work_per_second: round(row.work_per_second),
+        reads_per_second: round(row.reads_per_second),
+        writes_per_second: round(row.writes_per_second),
+        bytes_per_second: round(row.bytes_per_second),
+        times_mean: round(row.times_mean),
+    }
+}
+
 fn list<'a>(rows: &'a [TopRow], name: fn(&'a str) -> Option<Name<'a>>) -> Vec<Row<'a>> {
-    let round = |value: f64| (value * 1000.0).round() / 1000.0;
     let rows = rows.iter().map(|row| Row {
         table: &row.table,
         index: &row.index,
@@ -66,6 +96,7 @@ fn list<'a>(rows: &'a [TopRow], name: fn(&'a str) -> Option<Name<'a>>) -> Vec<Ro
         failures_per_second: round(row.failures_per_second),
         bytes_per_second: round(row.bytes_per_second),
         mean_millis: round(row.mean_millis),
+        leader: &row.leader,
     });
     rows.collect()
 }

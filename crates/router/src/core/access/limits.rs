@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use ::dynamodb::units;
 use locks::Mutex;
-use model::{Action, Write};
+use model::Write;
 use tokio::time::Instant;
 
 /// Which of a key's two limits applies.
@@ -32,16 +32,7 @@ pub(crate) enum Use {
 
 /// The least units of a write. Only its response shows the size of an updated or deleted item.
 pub(crate) fn write_units(write: &Write) -> f64 {
-    units::write(sent_bytes(write))
-}
-
-/// The size of a write's item or update.
-pub(crate) fn sent_bytes(write: &Write) -> usize {
-    match &write.action {
-        Action::Put(item) => item.len(),
-        Action::Update(update) => model::codec::encoded_len(update),
-        Action::Delete | Action::Keep => 0,
-    }
+    units::write(write.sent_bytes())
 }
 
 /// A token bucket. It holds the units of at most one second.

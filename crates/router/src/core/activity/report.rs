@@ -5,10 +5,13 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use items::{KeySchema, Kind, Number};
+use meter::load::{Load, slot_at, window_seconds};
+use meter::sketch;
 use model::index::Index;
+use model::{Table, TableId};
 
-use super::load::{Load, slot_at, window_seconds};
-use super::{Activity, sketch};
+use super::Activity;
+use crate::core::directory::Snapshot;
 
 /// The lists have no order, and are not limited to a caller's rights.
 #[derive(Default)]
@@ -73,6 +76,23 @@ impl Activity {
     /// Sketches know tables by id, so a new table never shows the keys of an old one of its name.
     fn add_sketches(&self, report: &mut Report, slot: u64) {
         let snapshot = self.directory.snapshot();
+        let owners = Owners::new(&snapshot);
+        let sketches = self.sketches.lock().clone();
+        for ((id, number), _, load) in sketch::merge(sketches.until(slot).map(|it| &it.shards)) {
+            report.shards.extend(owners.shard(id, number, load));
+        }
+        let keys = sketches.until(slot).map(|it| &it.partition_keys);
+        for ((id, _), key, load) in sketch::merge(keys) {
+            report.partition_keys.extend(owners.key(id, key, load));
+        }
+    }
+}
+
+/// The table and the index that users know, for each table with shards. Hidden tables have no rows.
+pub(super) struct Owners<'a>(BTreeMap<TableId, (&'a Table, Option<&'a Index>)>);
+
+impl<'a> Owners<'a> {
+    pub(super) fn new(snapshot: &'a Snapshot) -> Self {
         let mut owners = BTreeMap::new();
         let tables = snapshot.tables().map(|entry| &entry.value);
         for table in tables.filter(|table| !table.is_hidden()) {
@@ -80,21 +100,20 @@ impl Activity {
             let indexes = table.features.index_tables();
             owners.extend(indexes.map(|(id, index)| (id, (table, Some(index)))));
         }
-        let sketches = self.sketches.lock().clone();
-        for ((id, number), _, load) in sketch::merge(sketches.until(slot).map(|it| &it.shards)) {
-            if let Some(&(table, index)) = owners.get(&id) {
-                let row = Row::new(table.name.as_str(), index, number.to_string(), load);
-                report.shards.push(row);
-            }
-        }
-        let keys = sketches.until(slot).map(|it| &it.partition_keys);
-        for ((id, _), key, load) in sketch::merge(keys) {
-            if let Some(&(table, index)) = owners.get(&id) {
-                let (key_type, name) = written(&table.settings.schema, index, key);
-                let row = Row::new(table.name.as_str(), index, name, load);
-                report.partition_keys.push(Row { key_type, ..row });
-            }
-        }
+        Self(owners)
+    }
+
+    pub(super) fn shard(&self, id: TableId, number: u64, load: Load) -> Option<Row> {
+        let &(table, index) = self.0.get(&id)?;
+        let name = number.to_string();
+        Some(Row::new(table.name.as_str(), index, name, load))
+    }
+
+    pub(super) fn key(&self, id: TableId, key: &[u8], load: Load) -> Option<Row> {
+        let &(table, index) = self.0.get(&id)?;
+        let (key_type, name) = written(&table.settings.schema, index, key);
+        let row = Row::new(table.name.as_str(), index, name, load);
+        Some(Row { key_type, ..row })
     }
 }
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use super::load::{Load, SLOT_SECONDS};
+use meter::load::{Load, SLOT_SECONDS};
+
 use crate::core::metrics::{BUCKETS, bucket_of, cumulative};
 use crate::core::responses::Cause;
 
@@ -111,11 +112,10 @@ impl AllSeries {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::access::limits::Use;
 
     #[test]
     fn labels_are_bounded_and_pass_from_idle_tables_to_busy_ones() {
-        let request = Load::of(Use::Read, Some(1), Duration::ZERO);
+        let request = Load::read(1);
         let mut all = AllSeries::default();
         let mut tables: Vec<_> = (0..MOST_TABLES + 2).map(|_| None).collect();
         for table in &mut tables {

@@ -68,6 +68,18 @@ impl Question {
         self
     }
 
+    /// Also for the recent work of its replicas.
+    pub(crate) fn with_work(mut self) -> Self {
+        self.request.with_work = true;
+        self
+    }
+
+    /// The same, with the keys of indexes that it has written most.
+    pub(crate) fn with_keys(mut self) -> Self {
+        self.request.with_keys = true;
+        self.with_work()
+    }
+
     /// A slow node gets more than the usual timeout only within half of the time that is left.
     pub(crate) fn before(mut self, deadline: Instant) -> Self {
         self.wait = Wait::Before(deadline);

@@ -1,24 +1,29 @@
-//! `Cluster.Top`: this router asks all others for their load, and adds it to its own.
+//! `Cluster.Top`: this router asks all others for their load, and adds it to its own. The data nodes
+//! add their work, and the writes to indexes.
 //!
-//! It asks with the caller's access key, so routers need no rights at each other. It passes the key
-//! on only if its connections are certain to use TLS, which ends at a member of the cluster.
+//! It asks routers with the caller's access key, so they need no rights at each other. It passes the
+//! key on only if its connections are certain to use TLS, which ends at a member of the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use ::dynamodb::access::Right;
 use ::dynamodb::permission::Need;
 use api::Error;
 use api::v1::cluster_client::ClusterClient;
-use api::v1::{TopRequest, TopResponse, TopRow};
+use api::v1::{TopNode, TopRequest, TopResponse, TopRow};
 use coordination::registry;
 use environment::join_all;
+use model::CollectTree as _;
 use tokio::time::{Instant, timeout_at};
 use tonic::metadata::AsciiMetadataValue;
 use tonic::{Code, Request};
 
 use crate::core::access::Demands;
+use crate::core::activity::nodes::{self, NodeWork, NodesReport};
 use crate::core::activity::report::{Report, Row};
 use crate::core::admin::Admin;
+use crate::core::data_nodes::ask::{Purpose, Question};
 use crate::core::database::Database;
 use crate::core::database::call::Call;
 use crate::core::visit::Visit;
@@ -28,6 +33,8 @@ const DEFAULT_ROWS: u32 = 10;
 const MOST_ROWS: u32 = 100;
 
 const NO_ROUTERS: &str = "Other routers are left out: ZooKeeper can't be reached.";
+/// Only operators learn which ones.
+const SOME_NODES: &str = "Some data nodes are left out, so writes to indexes may be missing.";
 
 /// `key` is the caller's [`KEY_HEADER`].
 pub(super) async fn top(
@@ -43,15 +50,75 @@ pub(super) async fn top(
         _ => return Err(Error::invalid("limit", format!("at most {MOST_ROWS}"))),
     };
     let mut all = own(database.activity.report());
+    let mut leaders = Vec::new();
     if !request.only_this_router {
         let key = key.filter(|_| admin.options.access.demands == Demands::KeysAndTls);
-        Box::pin(add_others(&mut all, admin, key.as_ref(), call.deadline)).await;
+        let others = Box::pin(add_others(&mut all, admin, key.as_ref(), call.deadline));
+        let ((), mut report) = tokio::join!(others, Box::pin(ask_nodes(admin, call.deadline)));
+        if call.caller.allows(Right::Operator, None) {
+            all.nodes = busiest_nodes(&report.nodes, limit as usize);
+            all.notices.append(&mut report.notices);
+        } else if !report.notices.is_empty() {
+            all.notices.push(SOME_NODES.to_owned());
+        }
+        for node in report.nodes {
+            append(&mut all, own(node.indexes));
+        }
+        leaders = report.leaders;
     }
     for rows in lists(&mut all) {
         rows.retain(|row| may_see(database, call, row) || mutant!(TopUnchecked));
         *rows = busiest(std::mem::take(rows), limit as usize);
     }
+    for row in &mut all.shards {
+        let is_same =
+            |it: &Row| (&it.table, &it.index, &it.name) == (&row.table, &row.index, &row.name);
+        if let Some((_, leader)) = leaders.iter().find(|(shard, _)| is_same(shard)) {
+            row.leader.clone_from(leader);
+        }
+    }
     Ok(all)
+}
+
+async fn ask_nodes(admin: &Admin, deadline: Instant) -> NodesReport {
+    let known = Arc::clone(&admin.directory.snapshot());
+    let left = deadline.saturating_duration_since(Instant::now());
+    let question = Question::totals(None).with_keys();
+    let question = question.within(admin.options.timing.describe_timeout.min(left / 2));
+    let members = known.members.keys().copied().collect_tree();
+    let answers = admin
+        .data_nodes
+        .ask(Purpose::Report(&known), &members, question);
+    nodes::report(&known, &answers.await)
+}
+
+fn busiest_nodes(nodes: &[NodeWork], limit: usize) -> Vec<TopNode> {
+    let rates = |node: &NodeWork| {
+        let rate = |count: u64| count as f64 / node.indexes.seconds;
+        TopNode {
+            id: node.id.to_string(),
+            address: node.address.clone(),
+            reads_per_second: rate(node.load.reads),
+            writes_per_second: rate(node.load.writes),
+            bytes_per_second: rate(node.load.bytes),
+            work_per_second: rate(node.load.work),
+            times_mean: 0.0,
+        }
+    };
+    let mut rows: Vec<_> = nodes.iter().map(rates).collect();
+    let mean = rows.iter().map(|it| it.work_per_second).sum::<f64>() / rows.len() as f64;
+    for row in rows.iter_mut().filter(|it| it.work_per_second > 0.0) {
+        row.times_mean = row.work_per_second / mean;
+    }
+    rows.sort_by(|a, b| b.work_per_second.total_cmp(&a.work_per_second));
+    rows.truncate(limit);
+    rows
+}
+
+fn append(all: &mut TopResponse, mut other: TopResponse) {
+    for (rows, more) in lists(all).into_iter().zip(lists(&mut other)) {
+        rows.append(more);
+    }
 }
 
 fn lists(top: &mut TopResponse) -> [&mut Vec<TopRow>; 4] {
@@ -94,7 +161,8 @@ fn own(report: Report) -> TopResponse {
         failures_per_second: rate(load.failures),
         bytes_per_second: rate(load.bytes),
         work_per_second: rate(load.work),
-        mean_millis: load.micros as f64 / 1000.0 / (load.reads + load.writes) as f64,
+        mean_millis: load.micros as f64 / 1000.0 / (load.reads + load.writes).max(1) as f64,
+        leader: String::new(),
     };
     let list = |rows: Vec<Row>| rows.into_iter().map(convert).collect();
     TopResponse {
@@ -104,6 +172,7 @@ fn own(report: Report) -> TopResponse {
         shards: list(report.shards),
         access_keys: list(report.access_keys),
         partition_keys: list(report.partition_keys),
+        nodes: Vec::new(),
     }
 }
 
@@ -134,11 +203,9 @@ async fn add_others(
     let answers = join_all(calls).await;
     for (address, answer) in addresses.iter().zip(answers) {
         let why = match answer {
-            Ok(Ok(mut other)) => {
+            Ok(Ok(other)) => {
                 all.routers += 1;
-                for (rows, more) in lists(all).into_iter().zip(lists(&mut other)) {
-                    rows.append(more);
-                }
+                append(all, other);
                 continue;
             }
             Ok(Err(Code::Unimplemented)) => "it runs an older version",
@@ -202,14 +269,20 @@ fn busiest(rows: Vec<TopRow>, limit: usize) -> Vec<TopRow> {
 }
 
 fn add(sum: &mut TopRow, row: &TopRow) {
-    let requests = |row: &TopRow| row.reads_per_second + row.writes_per_second;
+    // No router times the writes to an index.
+    let requests = |row: &TopRow| match &*row.index {
+        "" => row.reads_per_second + row.writes_per_second,
+        _ => row.reads_per_second,
+    };
     let millis = sum.mean_millis * requests(sum) + row.mean_millis * requests(row);
     sum.reads_per_second += row.reads_per_second;
     sum.writes_per_second += row.writes_per_second;
     sum.failures_per_second += row.failures_per_second;
     sum.bytes_per_second += row.bytes_per_second;
     sum.work_per_second += row.work_per_second;
-    sum.mean_millis = millis / requests(sum);
+    if requests(sum) > 0.0 {
+        sum.mean_millis = millis / requests(sum);
+    }
 }
 
 #[cfg(test)]

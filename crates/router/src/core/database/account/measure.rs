@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use meter::Load;
 use model::{Key, KeyHash, Scan, Write};
 use tokio::time::Instant;
 
 use super::{Bill, Line, Subject};
-use crate::core::access::limits::{Use, sent_bytes, write_units};
-use crate::core::activity::load::Load;
+use crate::core::access::limits::write_units;
 use crate::core::activity::{Counter, Part, Target};
 
 impl<T> Drop for Bill<'_, T> {
@@ -38,7 +38,7 @@ fn count<T>(counter: &mut Counter<'_>, line: &Line<'_, T>, took: Duration) {
     let Line { subject, units, .. } = *line;
     let table = subject.table();
     let read = line.bytes;
-    let written = |write: &Write| Load::of(Use::Write, read.map(|_| sent_bytes(write)), took);
+    let written = |write: &Write| load_of(Load::write, read.map(|_| write.sent_bytes()), took);
     let (entries, part) = match subject {
         Subject::Get(_, key, _) => (None, Part::PartitionKey(&key.partition)),
         Subject::Page(_, entries, scan, _) => (entries, start(scan)),
@@ -57,7 +57,7 @@ fn count<T>(counter: &mut Counter<'_>, line: &Line<'_, T>, took: Duration) {
         }
         Subject::TransactGet(keys) => {
             for (table, key) in keys {
-                let load = Load::of(Use::Read, read.map(|bytes| bytes / keys.len()), took);
+                let load = load_of(Load::read, read.map(|bytes| bytes / keys.len()), took);
                 counter.count(item(table.name(), key), load, units / keys.len() as f64);
             }
             return;
@@ -76,7 +76,7 @@ fn count<T>(counter: &mut Counter<'_>, line: &Line<'_, T>, took: Duration) {
         entries,
         part,
     };
-    counter.count(target, Load::of(Use::Read, read, took), units);
+    counter.count(target, load_of(Load::read, read, took), units);
 }
 
 fn item<'a>(table: &'a str, key: &'a Key) -> Target<'a> {
@@ -92,5 +92,14 @@ fn start(scan: &Scan) -> Part<'_> {
         (Some(partition), _) => Part::PartitionKey(&partition.key),
         (None, Some(after)) => Part::Hash(after.hash()),
         (None, None) => Part::Hash(KeyHash(scan.hashes.first)),
+    }
+}
+
+/// One request. `bytes` is `None` if it has failed.
+fn load_of(kind: fn(usize) -> Load, bytes: Option<usize>, took: Duration) -> Load {
+    Load {
+        failures: bytes.is_none().into(),
+        micros: took.as_micros() as u64,
+        ..kind(bytes.unwrap_or(0))
     }
 }

@@ -4,7 +4,7 @@ use ::dynamodb::units;
 use api::{Error, Reason};
 use model::{Consistency, Key, Response, Scan, Search, Table, TableId, Write};
 
-use crate::core::access::limits::{Use, sent_bytes, write_units};
+use crate::core::access::limits::{Use, write_units};
 use crate::core::database::gate::TableRef;
 use crate::core::metrics::Kind;
 
@@ -150,7 +150,7 @@ impl<'a> Subject<'a> {
             Self::Get(.., it) | Self::Page(.., it) | Self::Changes(.., it) => {
                 units::read(bytes, it)
             }
-            Self::Write(_, write) => units::write(sent_bytes(write).max(bytes)),
+            Self::Write(_, write) => units::write(write.sent_bytes().max(bytes)),
             Self::TransactWrite(..) => self.least_units(),
             Self::Search(..) | Self::TransactGet(_) => 0.0,
         };

@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::{Attempted, Subject};
-use crate::core::access::limits::{Use, sent_bytes};
+use crate::core::access::limits::Use;
 use crate::core::database::Database;
 use crate::core::database::call::Call;
 use crate::core::visit::{Operation, Visit};
@@ -94,7 +94,7 @@ fn lane(subject: Subject<'_>, in_batch: bool) -> Lane {
     match subject {
         Subject::Get(..) if !in_batch => Lane::Get,
         Subject::Get(..) | Subject::TransactGet(_) => Lane::BatchGet,
-        Subject::Write(_, write) if in_batch || sent_bytes(write) > LARGE_BYTES => Lane::BulkWrite,
+        Subject::Write(_, write) if in_batch || write.sent_bytes() > LARGE_BYTES => Lane::BulkWrite,
         Subject::Write(..) => Lane::Write,
         Subject::Page(_, _, scan, _) if scan.partition.is_some() => Lane::Query,
         Subject::Page(..) => Lane::Scan,
@@ -106,7 +106,8 @@ fn lane(subject: Subject<'_>, in_batch: bool) -> Lane {
 
 /// The cost of a write, or the first guess for a read.
 fn estimate(subject: Subject<'_>, in_batch: bool) -> u64 {
-    let written = |base, write| base + sent_bytes(write) as u64 / WRITTEN_BYTES_PER_UNIT;
+    let written =
+        |base, write: &model::Write| base + write.sent_bytes() as u64 / WRITTEN_BYTES_PER_UNIT;
     match subject {
         Subject::Get(..) if in_batch => GET_IN_BATCH,
         Subject::Get(..) => GET,

@@ -6,12 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use model::TableId;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::load::Load;
+use crate::Load;
 
-const COUNTERS: usize = 256;
 /// So many requests of each slot are all sampled. Of the next ones it is a half, then a third, and
 /// so on.
 const FULLY_SAMPLED: u64 = 256;
@@ -20,7 +18,7 @@ const LEAST_SAMPLES: u64 = 4;
 
 /// Chooses the requests for the sketches. Large requests are chosen more often.
 #[derive(Default)]
-pub(super) struct Sampler {
+pub struct Sampler {
     slot: u64,
     /// In this slot.
     requests: u64,
@@ -28,7 +26,7 @@ pub(super) struct Sampler {
 
 impl Sampler {
     /// For how many requests this one stands, if it is chosen.
-    pub(super) fn weight(&mut self, slot: u64, work: u64) -> Option<u64> {
+    pub fn weight(&mut self, slot: u64, work: u64) -> Option<u64> {
         if slot > self.slot {
             *self = Self { slot, requests: 0 };
         }
@@ -40,11 +38,9 @@ impl Sampler {
     }
 }
 
-/// A table, and something in it.
-pub(super) type Id = (TableId, u64);
-
-#[derive(Default, Clone)]
-pub(super) struct Sketch {
+/// Keeps the busiest of what `Id` identifies. See the [module](self).
+#[derive(Clone)]
+pub struct Sketch<Id, const COUNTERS: usize> {
     /// Apart from the counters, so that a search reads little memory.
     ranks: Vec<(Id, u64)>,
     counters: Vec<Counter>,
@@ -57,13 +53,29 @@ struct Counter {
     samples: u64,
 }
 
-impl Sketch {
-    pub(super) fn add(&mut self, id: Id, name: &[u8], load: Load, weight: u64) {
+impl<Id, const COUNTERS: usize> Default for Sketch<Id, COUNTERS> {
+    fn default() -> Self {
+        Self {
+            ranks: Vec::new(),
+            counters: Vec::new(),
+        }
+    }
+}
+
+impl<Id: Copy + Eq, const COUNTERS: usize> Sketch<Id, COUNTERS> {
+    /// Counts a request that stands for `weight` such requests.
+    pub fn add(&mut self, id: Id, name: &[u8], load: Load, weight: u64) {
         let known = self.ranks.iter().position(|(other, _)| *other == id);
         let place = known.unwrap_or_else(|| self.admit(id, name));
         self.ranks[place].1 += weight * load.work;
         self.counters[place].load.add_times(load, weight);
         self.counters[place].samples += 1;
+    }
+
+    /// The work of the busiest. It lacks what came before its counter was last taken.
+    pub fn most_work(&self) -> u64 {
+        let works = self.counters.iter().map(|it| it.load.work);
+        works.max().unwrap_or_default()
     }
 
     fn admit(&mut self, id: Id, name: &[u8]) -> usize {
@@ -82,8 +94,8 @@ impl Sketch {
 }
 
 /// The names and loads in several sketches together, without those that chance may explain.
-pub(super) fn merge<'a>(
-    sketches: impl Iterator<Item = &'a Sketch>,
+pub fn merge<'a, Id: Copy + Ord + 'a, const COUNTERS: usize>(
+    sketches: impl Iterator<Item = &'a Sketch<Id, COUNTERS>>,
 ) -> impl Iterator<Item = (Id, &'a [u8], Load)> {
     let mut all = BTreeMap::<_, (Load, u64)>::new();
     for sketch in sketches {
@@ -100,23 +112,23 @@ pub(super) fn merge<'a>(
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
-    use crate::core::access::limits::Use;
+
+    const COUNTERS: usize = 256;
 
     /// The reads of each key that is reported, and the number of samples.
     fn estimate(keys: impl Iterator<Item = u64>) -> (Vec<(u64, u64)>, usize) {
-        let (mut sampler, mut sketch, mut chosen) = (Sampler::default(), Sketch::default(), 0);
-        let load = Load::of(Use::Read, Some(100), Duration::ZERO);
+        let (mut sampler, mut chosen) = (Sampler::default(), 0);
+        let mut sketch = Sketch::<u64, COUNTERS>::default();
+        let load = Load::read(100);
         for key in keys {
             if let Some(weight) = sampler.weight(1, load.work) {
-                sketch.add((TableId(1), key), &key.to_be_bytes(), load, weight);
+                sketch.add(key, &key.to_be_bytes(), load, weight);
                 chosen += 1;
             }
         }
         assert!(sketch.counters.len() <= COUNTERS);
-        let found = merge([&sketch].into_iter()).map(|((_, key), name, load)| {
+        let found = merge([&sketch].into_iter()).map(|(key, name, load)| {
             assert_eq!(name, key.to_be_bytes());
             (key, load.reads)
         });
