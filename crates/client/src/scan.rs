@@ -27,7 +27,8 @@ pub struct Scan {
 pub struct Page {
     /// Keys and items, ordered by a hash of the key.
     pub items: Vec<(Bytes, Item)>,
-    /// The key after which the next page starts. `None` if there are no further items.
+    /// The key after which the next page starts. `None` if there are no further items. A page without
+    /// items can have one.
     pub next: Option<Bytes>,
 }
 

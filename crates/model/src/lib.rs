@@ -1,7 +1,7 @@
 //! The domain types that all other crates share.
 //!
 //! * names and [ids]
-//! * [keys](key), and the [hash ranges](shard_map) that contain them
+//! * [keys](key), the [hash ranges](shard_map) that contain them, and keys to [resume] a scan
 //! * stored [items](item) and [timestamps](timestamp)
 //! * [tables](table) with their placement, their [splits](split), and [addresses](address)
 //! * a table's [features], its [indexes](index), and the [changes](change) of its items
@@ -36,6 +36,7 @@ pub mod link;
 pub mod operation;
 pub mod request;
 pub mod response;
+pub mod resume;
 pub mod search;
 pub mod shard_map;
 pub mod split;

@@ -23,6 +23,7 @@
 //! | [`backup_keys`], [`protection`] | hold the keys for backups, and say which backups every table should have |
 //! | [`access`] | holds the access keys and their limits, and writes the audit log |
 //! | [`own_writes`], [`fresh_index`] | let clients read their own writes |
+//! | [`busy_keys`] | notices the partition keys that get many queries |
 //! | [`nearest`] | merges the shards' answers to a vector search |
 //! | [`health`], [`metrics`], [`responses`] | say whether the router serves, and count requests and responses |
 //! | [`leaders`], [`recent`] | remember the shards' leaders, and the latest entries of a map |
@@ -35,6 +36,7 @@ pub(crate) mod admin;
 pub(crate) mod background;
 pub(crate) mod backoff;
 pub(crate) mod backup_keys;
+pub(crate) mod busy_keys;
 pub(crate) mod cluster;
 pub(crate) mod data_nodes;
 pub(crate) mod database;

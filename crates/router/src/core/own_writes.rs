@@ -12,7 +12,8 @@
 //! If there is no leader, the eventual answer stands. Other routers don't know these writes.
 //!
 //! If the shard has a distant replica, a near one answers the first two kinds of reads, as soon as
-//! it has [the entries of these writes](crate::core::data_nodes::written).
+//! it has [the entries of these writes](crate::core::data_nodes::written). The same holds for
+//! any replica if the partition key is [busy](crate::core::busy_keys).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,6 +21,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use environment::Clock;
 use locks::Mutex;
 use model::{Key, KeyHash, Partition, TableId};
+
+use crate::core::busy_keys::BusyKeys;
 
 /// How long a write is remembered. By default, a replica that is cut off from its leader answers
 /// for 3 s.
@@ -38,6 +41,7 @@ pub(crate) struct OwnWrites {
     /// Most routers read more than they write, so this is checked first.
     last: AtomicU64,
     memory: Mutex<Memory>,
+    busy: BusyKeys,
 }
 
 /// Both tables have a fixed size. A write touches one place in each, and allocates nothing.
@@ -55,6 +59,7 @@ impl OwnWrites {
             clock,
             places,
             last: AtomicU64::new(0),
+            busy: BusyKeys::default(),
             memory: Mutex::new(Memory {
                 items: vec![(0, 0, 0); places],
                 partitions: vec![0; places],
@@ -112,6 +117,12 @@ impl OwnWrites {
         let hash = partition.map_or(0, |partition| KeyHash::of(&partition.key).0);
         let written = self.memory.lock().partitions[self.place(mix(table, hash))];
         is_recent(written, now)
+    }
+
+    /// Counts a query that needs recent writes, and returns whether its key gets many of them.
+    pub(crate) fn count_query(&self, table: TableId, partition: &Partition) -> bool {
+        let key = mix(table, KeyHash::of(&partition.key).0);
+        self.busy.count(key, self.now())
     }
 
     /// The place of a hash in both tables.

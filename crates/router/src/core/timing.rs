@@ -15,6 +15,8 @@ pub struct Timing {
     pub eventual_attempt_timeout: Duration,
     /// How long to retry when no replica can be reached.
     pub unreachable_patience: Duration,
+    /// How long a page of a scan goes on from shard to shard.
+    pub page_time: Duration,
     /// Interval between checks of a table that is being created: initial and maximum.
     pub creating_poll: (Duration, Duration),
     /// How long an attempt to seal a shard of a deleted table may take.
@@ -148,6 +150,7 @@ impl Default for Timing {
             attempt_timeout: millis(500),
             eventual_attempt_timeout: millis(100),
             unreachable_patience: millis(1000),
+            page_time: millis(4000),
             creating_poll: (millis(2), millis(500)),
             seal_timeout: millis(3000),
             destroy_timeout: millis(5000),

@@ -15,6 +15,7 @@ mod searches;
 mod splits;
 mod streams;
 mod sync;
+mod wide;
 
 use std::time::Duration;
 

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use model::{Backoff, NodeId, Operation, Read, ShardId};
-use rand::seq::SliceRandom as _;
+use rand::seq::{IteratorRandom as _, SliceRandom as _};
 use rpc::Standing;
 use smallvec::SmallVec;
 use tokio::time::Instant;
@@ -32,6 +32,8 @@ pub(crate) enum Needs {
     AllWrites,
     /// It replaces an eventual read, so [this router's writes](super::written) are enough.
     OwnWrites,
+    /// The same for a key with so many queries that all replicas should share them.
+    OwnWritesOfBusyKey,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,7 +72,7 @@ impl DataNodes {
         }
         let has_shortcut = matches!(operation, Operation::Read(_))
             && !furthest.is_zero()
-            && (needs == Needs::OwnWrites || replicas.len() <= MOST_FOR_VOUCHER);
+            && (needs != Needs::AllWrites || replicas.len() <= MOST_FOR_VOUCHER);
         let preference = if kind == Kind::EventualRead {
             Preference::Local
         } else if has_shortcut && self.direct_until.lock().get(&shard) < Some(now) {
@@ -83,6 +85,33 @@ impl DataNodes {
         order
     }
 
+    /// Moves any near replica that answers promptly to the front, for a read of a busy key. The leader
+    /// stays ahead of the others. Returns false if the leader is distant or unknown, or if a follower
+    /// has lately failed such a read.
+    pub(super) fn spread(&self, shard: ShardId, order: &mut [Standing], now: Instant) -> bool {
+        let leader = self.leaders.get(shard);
+        let has_near_leader = order
+            .first()
+            .is_some_and(|it| Some(it.node) == leader && !it.is_distant());
+        if !has_near_leader || self.direct_until.lock().get(&shard) >= Some(now) {
+            return false;
+        }
+        let patience = self.timing.eventual_attempt_timeout / 2;
+        let is_prompt =
+            |it: &Standing| !it.is_distant() && !self.pool.is_suspect(it.node, patience);
+        let prompt = (0..order.len()).filter(|&place| is_prompt(&order[place]));
+        let chosen = prompt.choose(&mut rand::rng()).unwrap_or(0);
+        order[..=chosen].rotate_right(1);
+        true
+    }
+
+    /// For a while, reads of this shard go to its leader.
+    pub(super) fn ask_leader_directly(&self, shard: ShardId) {
+        self.direct_until
+            .lock()
+            .insert(shard, Instant::now() + DIRECT_FOR);
+    }
+
     /// Called if the first replica has not served a consistent read. Returns it if it was a near
     /// follower. That may be overloaded, or its link to the leader may be broken.
     pub(super) fn end_detour(&self, shard: ShardId, order: &[Standing]) -> Option<NodeId> {
@@ -90,9 +119,7 @@ impl DataNodes {
         if furthest(order).is_zero() || self.leaders.get(shard) == Some(first) {
             return None;
         }
-        self.direct_until
-            .lock()
-            .insert(shard, Instant::now() + DIRECT_FOR);
+        self.ask_leader_directly(shard);
         Some(first)
     }
 

@@ -67,15 +67,12 @@ impl DataNodes {
         let (at, Some(sample)) = (Instant::now(), operations.first()) else {
             return Few::new();
         };
-        let order = self.in_order(place, sample, needs, at);
+        let mut order = self.in_order(place, sample, needs, at);
+        let shortcut = self.shortcut(shard, &mut order, needs, at);
         let hopeful = order.first().filter(|it| !it.is_suspect && at < deadline);
         let Some(&Standing { node, .. }) = hopeful else {
             return operations.iter().map(|_| First::Open(None)).collect();
         };
-        let mut shortcut = None;
-        if needs == Needs::OwnWrites && order.iter().any(Standing::is_distant) {
-            shortcut = self.written.index(shard, at).map(Shortcut::AtLeast);
-        }
         let messages = operations.iter().map(|it| internal::Operation {
             shortcut,
             ..self.message(shard, it)
@@ -106,6 +103,9 @@ impl DataNodes {
                 _ if mutant!(FirstAttemptForgotten) => First::Open(None),
                 attempt => {
                     until = None;
+                    if let Some(Shortcut::IfApplied(_)) = shortcut {
+                        self.ask_leader_directly(shard);
+                    }
                     let order = order.clone();
                     First::Open(Some(Box::new(Begun {
                         at,
@@ -117,6 +117,30 @@ impl DataNodes {
             });
         }
         firsts
+    }
+
+    /// What lets a follower answer a read of this router's own writes. For a busy key, it also
+    /// chooses the replica.
+    fn shortcut(
+        &self,
+        shard: ShardId,
+        order: &mut Order,
+        needs: Needs,
+        now: Instant,
+    ) -> Option<Shortcut> {
+        let has_distant = || order.iter().any(Standing::is_distant);
+        match needs {
+            Needs::AllWrites => None,
+            Needs::OwnWrites if !has_distant() => None,
+            Needs::OwnWrites => self.written.index(shard, now).map(Shortcut::AtLeast),
+            Needs::OwnWritesOfBusyKey => {
+                let index = self.written.index(shard, now)?;
+                if self.spread(shard, order, now) {
+                    return Some(Shortcut::IfApplied(index));
+                }
+                self.shortcut(shard, order, Needs::OwnWrites, now)
+            }
+        }
     }
 }
 

@@ -109,6 +109,14 @@ impl Pass {
             ..self.shortened()
         }
     }
+
+    /// The same for a query of a busy key.
+    pub(super) fn for_busy_key(self) -> Self {
+        Self {
+            needs: Needs::OwnWritesOfBusyKey,
+            ..self.shortened()
+        }
+    }
 }
 
 /// The result of an attempt.

@@ -1,13 +1,16 @@
 //! Reads pages of tables and indexes.
 
+mod walk;
+
 use std::sync::atomic::Ordering;
 
 use api::Error;
 use futures::TryFutureExt as _;
 use model::{
-    Consistency, HashRange, IndexSource, KeyHash, Operation, Page, Progress, Read, Response, Scan,
-    TableId,
+    Consistency, HashRange, IndexSource, Key, KeyHash, Level, Operation, Page, Progress, Read,
+    Response, Scan, Table, TableId, resume,
 };
+use tokio::time::Instant;
 
 use super::Database;
 use super::account::{Pass, Subject, Used};
@@ -22,13 +25,43 @@ use crate::core::fresh_index;
 #[derive(Clone, Copy)]
 enum Scanned<'a> {
     Table(TableRef<'a>),
-    /// The table that has an index's entries, and where in it they are.
-    Index(&'a Routes, IndexSource),
+    Index {
+        owner: &'a Table,
+        /// The table that has the index's entries.
+        entries: &'a Routes,
+        /// Where in that table they are.
+        source: IndexSource,
+    },
+}
+
+impl Scanned<'_> {
+    /// A key with one of these hashes, after which the scan can resume. `read` is the table whose
+    /// shards it reads.
+    fn key_in(self, read: &Table, hashes: HashRange) -> Option<Key> {
+        let Self::Index { owner, source, .. } = self else {
+            return resume::key_in(hashes, &read.settings.schema, None);
+        };
+        let features = &owner.features;
+        let index = match source {
+            IndexSource::Local { number, .. } => features.local.get(usize::from(number))?,
+            IndexSource::Items => features.index_tables().find(|it| it.0 == read.id)?.1,
+        };
+        resume::key_in(hashes, &owner.settings.schema, Some(index))
+    }
+}
+
+/// The page that a client wants.
+#[derive(Clone, Copy)]
+struct Wanted<'a> {
+    scanned: Scanned<'a>,
+    scan: &'a Scan,
+    /// From then on, the page ends as soon as it can.
+    end: Instant,
 }
 
 impl Database {
     /// Reads a page of a table's items, from as many shards as it takes to fill it. The page ends
-    /// early if a further shard can't be read.
+    /// early if that takes long, or if a further shard can't be read.
     pub(crate) async fn scan(
         &self,
         call: Call<'_>,
@@ -37,8 +70,8 @@ impl Database {
         consistency: Consistency,
     ) -> Result<Page, Error> {
         let attempt = |pass| {
-            self.scan_page(Scanned::Table(table), scan, consistency, pass)
-                .map_ok(with_use)
+            let wanted = self.wanted(Scanned::Table(table), scan, pass);
+            self.scan_page(wanted, consistency, pass).map_ok(with_use)
         };
         let subject = Subject::Page(table.name(), None, scan, consistency);
         self.account(call, subject, attempt).await
@@ -61,6 +94,14 @@ impl Database {
         self.account(call, subject, attempt).await
     }
 
+    /// Leaves half of the time for the shards that the page is reading when its own time ends.
+    fn wanted<'a>(&self, scanned: Scanned<'a>, scan: &'a Scan, pass: Pass) -> Wanted<'a> {
+        let now = Instant::now();
+        let left = pass.deadline().saturating_duration_since(now);
+        let end = now + self.options.timing.page_time.min(left / 2);
+        Wanted { scanned, scan, end }
+    }
+
     async fn index_page(
         &self,
         owner: &OpenTable,
@@ -71,22 +112,21 @@ impl Database {
         pass: Pass,
     ) -> Result<Page, Error> {
         let entry = self.directory.snapshot().by_id(table).cloned();
-        match entry {
-            Some(entry) => {
-                let entries = self.directory.routes(entry);
-                let index = Scanned::Index(&entries, source);
-                let is_global = table != owner.value.id;
-                if is_global
-                    && self.waits_for_indexes(owner)
-                    && let Some(page) = Box::pin(self.fresh_page(owner, index, scan, pass)).await
-                {
-                    Ok(page)
-                } else {
-                    self.scan_page(index, scan, consistency, pass).await
-                }
-            }
-            None => Err(self.admin.missing(table)),
+        let entry = entry.ok_or_else(|| self.admin.missing(table))?;
+        let index = Scanned::Index {
+            owner: &owner.value,
+            entries: &self.directory.routes(entry),
+            source,
+        };
+        let wanted = self.wanted(index, scan, pass);
+        let is_global = table != owner.value.id;
+        if is_global
+            && self.waits_for_indexes(owner)
+            && let Some(page) = Box::pin(self.fresh_page(owner, table, wanted, pass)).await
+        {
+            return Ok(page);
         }
+        self.scan_page(wanted, consistency, pass).await
     }
 
     /// A page of a global index with this router's recent writes to `owner`. `None` if an eventual
@@ -94,24 +134,14 @@ impl Database {
     async fn fresh_page(
         &self,
         owner: &OpenTable,
-        index: Scanned<'_>,
-        scan: &Scan,
+        entries: TableId,
+        wanted: Wanted<'_>,
         pass: Pass,
     ) -> Option<Page> {
-        let Scanned::Index(entries, _) = index else {
-            return None;
-        };
         let owner = &self.routes(owner);
         let progress = |hash, at| self.progress_at(owner, hash, pass.until(at));
-        let read = |at| self.scan_as(index, scan, Consistency::Strong, pass.until(at));
-        fresh_index::read(
-            owner,
-            entries.id,
-            progress,
-            read,
-            pass.shortened().deadline(),
-        )
-        .await
+        let read = |at| self.scan_as(wanted, Consistency::Strong, pass.until(at));
+        fresh_index::read(owner, entries, progress, read, pass.shortened().deadline()).await
     }
 
     /// Whether a read of a global index must wait for recent writes to its table.
@@ -136,13 +166,12 @@ impl Database {
 
     async fn scan_page(
         &self,
-        table: Scanned<'_>,
-        scan: &Scan,
+        wanted: Wanted<'_>,
         consistency: Consistency,
         pass: Pass,
     ) -> Result<Page, Error> {
         if consistency != Consistency::Strong {
-            let id = match table {
+            let id = match wanted.scanned {
                 Scanned::Table(table) => {
                     self.directory
                         .table_for_data(table.name(), pass.deadline())
@@ -150,83 +179,75 @@ impl Database {
                         .value
                         .id
                 }
-                Scanned::Index(table, _) => table.id,
+                Scanned::Index { entries, .. } => entries.id,
             };
-            if self.own_writes.touch(id, scan.partition.as_ref()) {
-                let scan = self.scan_as(table, scan, Consistency::Strong, pass.for_own_writes());
-                if let Ok(page) = scan.await {
+            let partition = wanted.scan.partition.as_ref();
+            if self.own_writes.touch(id, partition) {
+                let pass = if partition.is_some_and(|it| self.own_writes.count_query(id, it)) {
+                    pass.for_busy_key()
+                } else {
+                    pass.for_own_writes()
+                };
+                if let Ok(page) = self.scan_as(wanted, Consistency::Strong, pass).await {
                     return Ok(page);
                 }
             }
         }
-        self.scan_as(table, scan, consistency, pass).await
+        self.scan_as(wanted, consistency, pass).await
     }
 
     async fn scan_as(
         &self,
-        table: Scanned<'_>,
-        scan: &Scan,
+        Wanted { scanned, scan, end }: Wanted<'_>,
         consistency: Consistency,
         pass: Pass,
     ) -> Result<Page, Error> {
-        let (last, mut scan) = (scan.hashes.last, Box::new(scan.clone()));
+        let mut scan = Box::new(scan.clone());
         if let Some(after) = &scan.after {
             scan.hashes.first = scan.hashes.first.max(after.hash().0);
         }
+        let ask = |scan| self.scan_shard(scanned, scan, consistency, pass);
         if scan.partition.is_some() {
-            let hash = KeyHash(scan.hashes.first);
-            return Ok(self
-                .scan_shard(table, hash, scan, consistency, pass)
-                .await?
-                .0);
+            return Ok(ask(scan).await?.0);
         }
-        let mut page = Page::default();
-        loop {
-            let hash = KeyHash(scan.hashes.first);
-            let answer = self.scan_shard(table, hash, scan.clone(), consistency, pass);
-            let (found, shard) = match answer.await {
-                Ok(found) => found,
-                Err(error) if page.items.is_empty() => return Err(error),
-                Err(_) => {
-                    page.last_key = page.items.last().map(|(key, _)| key.clone());
-                    return Ok(page);
-                }
-            };
-            scan.limit = scan.limit.saturating_sub(found.scanned);
-            scan.max_bytes = scan.max_bytes.saturating_sub(found.bytes);
-            page.items.extend(found.items);
-            page.count += found.count;
-            page.scanned += found.scanned;
-            page.bytes += found.bytes;
-            page.last_key = found.last_key;
-            if page.last_key.is_some() || shard.last >= last || mutant!(ScanSkipsShards) {
-                return Ok(page);
-            }
-            scan.hashes.first = shard.last + 1;
-            scan.after = None;
-        }
+        let read = match scanned {
+            Scanned::Table(table) => self.routes_of(table, pass).await?,
+            Scanned::Index { entries, .. } => self.directory.latest(entries),
+        };
+        let key_in = |hashes| scanned.key_in(&read, hashes);
+        let widest_round = walk::widest_round(self.lowest_level_of_nodes());
+        walk::walk(scan, (&read.shards, widest_round), ask, key_in, end).await
     }
 
+    fn lowest_level_of_nodes(&self) -> Level {
+        let snapshot = self.directory.snapshot();
+        let levels = snapshot.members.values().map(|it| it.level);
+        levels.min().unwrap_or(Level::CURRENT)
+    }
+
+    /// Reads the shard that has the scan's first hash.
     async fn scan_shard(
         &self,
-        table: Scanned<'_>,
-        hash: KeyHash,
+        scanned: Scanned<'_>,
         scan: Box<Scan>,
         consistency: Consistency,
         pass: Pass,
     ) -> Result<(Page, HashRange), Error> {
-        let answer = match table {
+        let hash = KeyHash(scan.hashes.first);
+        let answer = match scanned {
             Scanned::Table(table) => {
                 let read = Operation::Read(Read::Scan { scan, consistency });
                 self.operate(table, hash, read, pass).await
             }
-            Scanned::Index(table, source) => {
+            Scanned::Index {
+                entries, source, ..
+            } => {
                 let read = Operation::Read(Read::IndexScan {
                     source,
                     scan,
                     consistency,
                 });
-                self.operate_in(table, hash, read, pass).await
+                self.operate_in(entries, hash, read, pass).await
             }
         };
         match answer? {

@@ -126,7 +126,7 @@ impl Database {
         results
     }
 
-    async fn routes_of(&self, table: TableRef<'_>, pass: Pass) -> Result<Routes, Error> {
+    pub(super) async fn routes_of(&self, table: TableRef<'_>, pass: Pass) -> Result<Routes, Error> {
         let entry = self.directory.table_for_data(table.name(), pass.deadline());
         let entry = entry.await?;
         table.check(&entry)?;
