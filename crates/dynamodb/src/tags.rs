@@ -21,6 +21,8 @@ pub type Tags = BTreeMap<String, String>;
 
 /// The tag that sets the number of shards when a table is created.
 pub const SHARDS: &str = "minidynamo:shards";
+/// The tag that says whether a table's busy shards split: `true` or `false`, in any case.
+pub const SPLIT_BY_LOAD: &str = "minidynamo:split-by-load";
 /// The tag that names the zone that should lead a table's shards.
 pub const HOME: &str = "minidynamo:home";
 /// The tag that names the `sync` that may write to a table.
@@ -171,6 +173,7 @@ pub(crate) fn read(request: &Member<'_>, constraints: &mut Constraints) -> Resul
             (value, value.chars().all(is_allowed), ALLOWED),
             (key, !reserved, "Member must not start with aws:"),
             (key, !tags.contains_key(key), "Member must have unique keys"),
+            (value, key != SPLIT_BY_LOAD || truth(value).is_some(), TRUTH),
         ] {
             if !is_valid {
                 constraints.broken(&tag, text, rule);
@@ -180,6 +183,13 @@ pub(crate) fn read(request: &Member<'_>, constraints: &mut Constraints) -> Resul
     }
     Ok(tags)
 }
+
+/// The meaning of a value of [`SPLIT_BY_LOAD`].
+pub fn truth(value: &str) -> Option<bool> {
+    value.to_ascii_lowercase().parse().ok()
+}
+
+const TRUTH: &str = "Member must be true or false for the key minidynamo:split-by-load";
 
 /// Adds tags to those of a table.
 pub(crate) fn add(tags: &mut Tags, new: Tags) -> Result<(), Error> {

@@ -65,7 +65,7 @@ pub use self::core::health::Health;
 pub use self::core::metrics::RequestMetrics;
 pub use self::core::options::{
     DEFAULT_REQUEST_MEMORY, DEFAULT_SPLIT_BYTES, DynamoDb, LEAST_REQUEST_MEMORY, Options,
-    StartError,
+    SplitByLoad, StartError,
 };
 pub use self::core::placement;
 pub use self::core::protection::BackupPolicy;

@@ -12,6 +12,7 @@ use super::{arn_in, encryption, insights, replicas};
 use crate::backup::{BackupArn, about_source, millis, seconds};
 use crate::constraints::{Constraints, Member};
 use crate::json::Json;
+use crate::tags::SPLIT_BY_LOAD;
 use crate::{Error, Region};
 
 /// The member of the stored description that says where a table came from.
@@ -111,6 +112,10 @@ impl<'a> Restore<'a> {
             description: source.settings.description.clone(),
             ..TableSettings::default()
         };
+        // DynamoDB's restores drop all tags. But without this one, shards might split for good.
+        if let Some((key, value)) = source.settings.tags.get_key_value(SPLIT_BY_LOAD) {
+            settings.tags.insert(key.clone(), value.clone());
+        }
         self.override_billing(&mut settings)?;
         let global = source.features.global.iter().cloned();
         let (mut vectors, global): (Vec<_>, Vec<_>) =

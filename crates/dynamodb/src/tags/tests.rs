@@ -47,6 +47,13 @@ fn tags_are_added_replaced_and_removed() {
 }
 
 #[test]
+fn the_tag_for_splits_by_load_is_true_or_false() {
+    let set = |value| tag(&json!([{"Key": SPLIT_BY_LOAD, "Value": value}]));
+    assert!(set("true").is_ok() && set("False").is_ok());
+    assert!(set("no").unwrap_err().message.contains("true or false"));
+}
+
+#[test]
 fn a_table_has_at_most_50_tags() {
     let tags = |range: std::ops::Range<u32>| {
         let tags = range.map(|i| json!({"Key": i.to_string(), "Value": ""}));

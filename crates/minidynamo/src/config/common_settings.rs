@@ -41,6 +41,11 @@ pub(crate) fn of(options: &router::Options) -> BTreeMap<String, String> {
             "--replace-after",
             duration::format(options.timing.replace_after),
         ),
+        ("--split-load", options.split_by_load.units.to_string()),
+        (
+            "--split-load-after",
+            duration::format(options.split_by_load.after),
+        ),
         ("--split-size", Size(options.split_bytes).to_string()),
         (
             "--stream-shard-age",

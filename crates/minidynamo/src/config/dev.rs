@@ -63,6 +63,8 @@ settings! {
         #[arg(help = "Number of workers of each data node [default: by its share of the machine]")]
         workers,
         split_size,
+        split_load,
+        split_load_after,
         slow_requests,
         /// [default: a temporary one, removed at the end]
         data_dir,
@@ -97,6 +99,8 @@ impl Settings {
             cache_memory: None,
             workers: None,
             split_size: Some(Size(router::DEFAULT_SPLIT_BYTES)),
+            split_load: None,
+            split_load_after: Some(router::SplitByLoad::DEFAULT.after),
             slow_requests: None,
             data_dir: None,
             data_mount: None,

@@ -158,6 +158,7 @@ mod tests {
                 workers: Some(1),
                 slow_requests: Some(std::time::Duration::from_secs(1)),
                 stop_wait: Some(Duration::from_secs(1)),
+                split_load: Some(1),
                 ..server::Settings::defaults()
             },
             security: security::Settings {
@@ -168,6 +169,7 @@ mod tests {
                 zookeeper: Some(String::new()),
                 advertise: Some(String::new()),
                 slow_requests: Some(std::time::Duration::from_secs(1)),
+                split_load: Some(1),
                 ..router::Settings::defaults()
             },
             datanode: datanode::Settings {
@@ -195,6 +197,7 @@ mod tests {
                 data_mount: Some("x".into()),
                 zookeeper: Some(String::new()),
                 slow_requests: Some(std::time::Duration::from_secs(1)),
+                split_load: Some(1),
                 ..dev::Settings::defaults()
             },
             dynamodb: dynamodb::Settings {

@@ -131,9 +131,23 @@ macro_rules! settings {
         slow_requests: std::time::Duration
     }};
     (@shared split_size $state:tt) => { settings! { @add $state
-        /// Split a shard when its items reach this size. 0: only by `split-shard` [default: 2GiB]
+        /// Split a shard when its items reach this size. 0: never [default: 2GiB]
         #[arg(value_name = "SIZE", env = "MINIDYNAMO_SPLIT_SIZE")]
         split_size: crate::size::Size
+    }};
+    (@shared split_load $state:tt) => { settings! { @add $state
+        /// Split a shard whose load exceeds this work a second, in the units of `top`. 0: never
+        /// [default: 2000, or 0 with --split-size 0]
+        #[arg(value_name = "N", env = "MINIDYNAMO_SPLIT_LOAD")]
+        #[arg(value_parser = crate::number::any::<u64>)]
+        split_load: u64
+    }};
+    (@shared split_load_after $state:tt) => { settings! { @add $state
+        /// How long that load must last [default: 5m]
+        #[arg(value_name = "DURATION", env = "MINIDYNAMO_SPLIT_LOAD_AFTER")]
+        #[arg(value_parser = crate::duration::parse_positive)]
+        #[serde(with = "crate::duration::text")]
+        split_load_after: std::time::Duration
     }};
 
     // These rules move one setting after the other into the list of finished fields.

@@ -1,6 +1,8 @@
 //! `minidynamo router`
 
-use ::router::{DEFAULT_REQUEST_MEMORY, DEFAULT_SPLIT_BYTES, Timing};
+use std::time::Duration;
+
+use ::router::{DEFAULT_REQUEST_MEMORY, DEFAULT_SPLIT_BYTES, SplitByLoad, Timing};
 
 use super::flags::settings;
 use super::{Common, backup, dynamodb, log, security, zookeeper};
@@ -53,6 +55,8 @@ settings! {
         request_memory,
         replace_after,
         split_size,
+        split_load,
+        split_load_after,
         slow_requests,
     }
 }
@@ -70,6 +74,8 @@ impl Settings {
             request_memory: Some(Size(DEFAULT_REQUEST_MEMORY as u64)),
             replace_after: Some(Timing::default().replace_after),
             split_size: Some(Size(DEFAULT_SPLIT_BYTES)),
+            split_load: None,
+            split_load_after: Some(SplitByLoad::DEFAULT.after),
             slow_requests: None,
         }
     }
@@ -86,6 +92,23 @@ pub(crate) fn split_bytes(size: Option<Size>) -> Result<u64, Failure> {
     Ok(size.0)
 }
 
+/// Combines `--split-load` and `--split-load-after`. Whoever has turned off splits by size wants no
+/// others, unless they say so.
+pub(crate) fn split_by_load(
+    split_bytes: u64,
+    units: Option<u64>,
+    after: Option<Duration>,
+) -> SplitByLoad {
+    let default = match split_bytes {
+        0 => SplitByLoad::OFF,
+        _ => SplitByLoad::DEFAULT,
+    };
+    SplitByLoad {
+        units: units.unwrap_or(default.units),
+        after: after.unwrap_or(default.after),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -94,5 +117,12 @@ mod tests {
     fn a_split_size_is_zero_or_not_tiny() {
         let checked = |text: &str| split_bytes(text.parse().ok()).map_err(|it| it.exit);
         assert_eq!(["0", "2", "4KiB"].map(checked), [Ok(0), Err(2), Ok(4096)]);
+    }
+
+    #[test]
+    fn without_splits_by_size_those_by_load_need_their_flag() {
+        let units = |(bytes, units)| split_by_load(bytes, units, None).units;
+        let cases = [(4096, None), (0, None), (0, Some(5)), (4096, Some(0))];
+        assert_eq!(cases.map(units), [2000, 0, 5, 0]);
     }
 }

@@ -77,6 +77,8 @@ settings! {
         request_memory,
         replace_after,
         split_size,
+        split_load,
+        split_load_after,
         slow_requests,
         session_timeout,
         exit_when_stuck,
@@ -98,6 +100,7 @@ impl Settings {
             request_memory: router.request_memory,
             replace_after: router.replace_after,
             split_size: router.split_size,
+            split_load_after: router.split_load_after,
             slow_requests: router.slow_requests,
             session_timeout: router.session_timeout,
             exit_when_stuck: router.exit_when_stuck,
@@ -170,6 +173,8 @@ impl Settings {
             request_memory: self.request_memory,
             replace_after: self.replace_after,
             split_size: self.split_size,
+            split_load: self.split_load,
+            split_load_after: self.split_load_after,
             slow_requests: self.slow_requests,
         };
         Ok((datanode, router))

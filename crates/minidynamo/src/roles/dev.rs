@@ -261,6 +261,7 @@ impl Dev {
             options.stream_shard_age = plan.stream_shard_age;
             options.recent_writes = plan.recent_writes.unwrap_or(options.recent_writes);
             options.split_bytes = plan.split_bytes;
+            options.split_by_load = plan.split_by_load;
             options.slow_log = plan.slow_requests.map(router::SlowLog::new);
             routers.push(router_role::start_under(controls.clone(), options, "--listen").await?);
         }

@@ -74,6 +74,7 @@ pub fn run(args: &Args, doubts: Vec<String>) -> Result<(), Failure> {
         stream_shard_age: dynamodb::stream_shard_age(args.stream_shard_age, level)?,
         recent_writes: Some(1 << 14),
         split_bytes: 0,
+        split_by_load: router::SplitByLoad::OFF,
         slow_requests: args.slow_requests,
         storage: Arc::new(SizedStorage::small()),
         segment_bytes: MIB / 2,

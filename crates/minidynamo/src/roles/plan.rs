@@ -54,6 +54,7 @@ pub(super) struct Plan {
     pub(super) recent_writes: Option<usize>,
     /// See [`router::Options::split_bytes`].
     pub(super) split_bytes: u64,
+    pub(super) split_by_load: router::SplitByLoad,
     pub(super) slow_requests: Option<Duration>,
     /// Unless the data is in memory.
     pub(super) storage: Arc<dyn Storage>,
@@ -123,6 +124,7 @@ impl Plan {
         if settings.data_dir.is_none() {
             storage = storage.without_log_syncs();
         }
+        let split_bytes = config::router::split_bytes(settings.split_size)?;
         let plan = Self {
             nodes,
             routers: count(settings.routers, defaults.routers),
@@ -141,7 +143,12 @@ impl Plan {
             functions: None,
             controls: None,
             recent_writes: None,
-            split_bytes: config::router::split_bytes(settings.split_size)?,
+            split_bytes,
+            split_by_load: config::router::split_by_load(
+                split_bytes,
+                settings.split_load,
+                settings.split_load_after,
+            ),
             slow_requests: settings.slow_requests,
             storage: Arc::new(storage),
             segment_bytes: SEGMENT_BYTES,

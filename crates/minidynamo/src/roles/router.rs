@@ -99,6 +99,11 @@ pub(super) fn options(
         options.request_memory = checked_memory(size)?;
     }
     options.split_bytes = config::router::split_bytes(settings.split_size)?;
+    options.split_by_load = config::router::split_by_load(
+        options.split_bytes,
+        settings.split_load,
+        settings.split_load_after,
+    );
     options.slow_log = settings.slow_requests.map(router::SlowLog::new);
     if let Some(away) = settings.replace_after {
         let timing = &mut options.timing;

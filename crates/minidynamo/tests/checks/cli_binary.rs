@@ -349,6 +349,7 @@ exit_when_stuck = \"30s\"
 request_memory = \"256MiB\"
 replace_after = \"10m\"
 split_size = \"2GiB\"
+split_load_after = \"5m\"
 
 [dynamodb]
 

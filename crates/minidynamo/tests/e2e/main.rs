@@ -70,5 +70,6 @@ mod undecidable;
 mod undo;
 mod upgrade;
 mod vectors;
+mod widening;
 mod zookeeper_lost;
 mod zookeeper_security;

@@ -4,6 +4,7 @@
 //! [`revoked`] shares the access keys that are revoked for good, and [`last_used`] records when each
 //! key was last used.
 
+mod busy_shards;
 mod disks;
 pub(crate) mod drain_node;
 pub(crate) mod forget_node;

@@ -24,6 +24,36 @@ pub const LEAST_REQUEST_MEMORY: usize = 64 * 1024 * 1024;
 /// A replica of this size moves to another node within minutes.
 pub const DEFAULT_SPLIT_BYTES: u64 = 2 << 30;
 
+/// When a busy shard splits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SplitByLoad {
+    /// Its load must exceed so many units of work a second. 0: no shard splits by load.
+    pub units: u64,
+    /// It must do so for this long, without a pause.
+    pub after: Duration,
+}
+
+impl SplitByLoad {
+    /// A small part of what a node can serve, so that a table widens before its nodes are full.
+    pub const DEFAULT: Self = Self {
+        units: 2000,
+        after: Duration::from_mins(5),
+    };
+    /// No shard splits by load.
+    pub const OFF: Self = Self {
+        units: 0,
+        ..Self::DEFAULT
+    };
+
+    pub(crate) fn is_on(self) -> bool {
+        self.units > 0
+    }
+
+    pub(crate) fn is_exceeded_by(self, units_per_second: f64) -> bool {
+        self.is_on() && units_per_second > self.units as f64
+    }
+}
+
 /// How a router speaks DynamoDB's protocol.
 #[derive(Debug, Clone)]
 #[allow(clippy::struct_excessive_bools)] // They are independent settings.
@@ -109,6 +139,8 @@ pub struct Options {
     pub request_memory: usize,
     /// The controller splits a shard when its items have more bytes. 0: never.
     pub split_bytes: u64,
+    /// When it splits a shard that is busy.
+    pub split_by_load: SplitByLoad,
     /// Holds the backups. All routers of a cluster need the same. `None`: there are no backups.
     pub backup_store: Option<Arc<dyn backup::Store>>,
     /// The URL of that store. Until the first backup, routers compare their stores by it.
@@ -156,6 +188,7 @@ impl Options {
             recent_writes: own_writes::PLACES,
             request_memory: DEFAULT_REQUEST_MEMORY,
             split_bytes: DEFAULT_SPLIT_BYTES,
+            split_by_load: SplitByLoad::DEFAULT,
             backup_store: None,
             backup_store_url: None,
             backup_policy: BackupPolicy::default(),

@@ -7,7 +7,7 @@ from .cluster import Host
 
 GROUPS = ("minidynamo_servers", "minidynamo_balancers")
 # The rest of the section `server` describes one machine.
-COMMON_IN_SERVER = ("replace_after", "split_size")
+COMMON_IN_SERVER = ("replace_after", "split_size", "split_load", "split_load_after")
 
 
 def misspelled_groups(groups: dict[str, list[str]]) -> list[str]:

@@ -175,6 +175,20 @@ fn insights_are_described_and_listed_in_pages() {
 }
 
 #[test]
+fn a_restore_keeps_only_the_tag_for_splits_by_load() {
+    let mut table = with_insights();
+    let tags = ["team", crate::tags::SPLIT_BY_LOAD].map(|key| (key.to_owned(), "false".to_owned()));
+    table.settings.tags = tags.into();
+    let request = json!({"SourceTableName": "people", "TargetTableName": "copy", "UseLatestRestorableTime": true});
+    let restored = parse(
+        |it| Restore::to_point_in_time(it)?.apply(&table, 1, Region::default()),
+        &request,
+    );
+    let kept = restored.unwrap().0.tags;
+    assert!(kept.keys().eq([crate::tags::SPLIT_BY_LOAD]), "{kept:?}");
+}
+
+#[test]
 fn insights_end_with_a_restore_with_their_index_or_when_disabled() {
     let mut table = with_insights();
     let request = json!({"SourceTableName": "people", "TargetTableName": "copy", "UseLatestRestorableTime": true});

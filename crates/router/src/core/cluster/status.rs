@@ -13,6 +13,7 @@ use coordination::{Server, registry};
 use model::{ClusterId, CollectTree as _, Level, NodeId, RouterId, Table, TableName, TableState};
 use tokio::time::{Instant, timeout_at};
 
+use super::busy_shards;
 use super::disks;
 use super::last_used;
 use super::links;
@@ -143,6 +144,7 @@ pub(crate) async fn status(
     notices.extend(without_sound_copy(&placed));
     let (splits, about_splits) = splits::examine(&placed, &admin.reports.oversized());
     notices.extend(about_splits);
+    notices.extend(busy(admin, &placed, &answers, &cluster));
     notices.extend(without_room(&placed));
     let homes = zones::homes(&placed);
     notices.extend(zones::notices(&placed, &homes));
@@ -195,6 +197,12 @@ fn refresh_own_record(admin: &Admin, cluster: &mut Processes, security: RouterSe
         own.trouble = watchdog::troubles().join("; ");
         own.backup_store_trouble = share::store_trouble(admin);
     }
+}
+
+fn busy(admin: &Admin, placed: &Cluster<'_>, answers: &Answers, all: &Processes) -> Vec<String> {
+    let levels = all.levels().into_iter().map(|(_, level)| level);
+    let lowest = levels.fold(admin.options.level, Level::min);
+    busy_shards::notices(placed, answers, admin.options.split_by_load, lowest)
 }
 
 fn backups(admin: &Admin, outdated: &str) -> Vec<TableBackups> {

@@ -41,7 +41,7 @@ impl Surveys {
     ) -> Survey {
         let known = Arc::clone(&admin.directory.snapshot());
         let ask = async {
-            let question = Question::replicas(None).before(deadline);
+            let question = Question::replicas(None).with_work().before(deadline);
             let answers = admin
                 .data_nodes
                 .ask(Purpose::Report(&known), &nodes, question)

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api::internal::{Configuration, DescribeResponse, Member};
-use model::{CollectTree as _, NodeId, Shard, TableId, TransactionId, Undecided};
+use model::{NodeId, Shard, TransactionId, Undecided};
 use tracing::{debug, warn};
 
 use super::DataNodes;
@@ -44,20 +44,18 @@ impl DataNodes {
         found
     }
 
-    /// The tables in which one of these nodes has a replica that is too large, or splits.
-    pub(crate) async fn splitting_tables(
+    /// The totals of these nodes, with the tables in which they have a replica that is too large, or
+    /// splits.
+    pub(crate) async fn totals_for_splits(
         &self,
         nodes: &BTreeSet<NodeId>,
         split_bytes: u64,
-    ) -> BTreeSet<TableId> {
+        with_work: bool,
+    ) -> Answers {
         let mut question = Question::totals(None);
         question.request.split_bytes = split_bytes;
-        let answers = self.ask(Purpose::Decision, nodes, question).await;
-        let tables = answers
-            .into_values()
-            .flatten()
-            .flat_map(|it| it.splitting_tables);
-        tables.map(TableId).collect_tree()
+        question.request.with_work = with_work;
+        self.ask(Purpose::Decision, nodes, question).await
     }
 
     /// The totals of the live nodes that answer.

@@ -1,6 +1,8 @@
 //! A table, and what six data nodes report about it.
 
-use api::internal::{Configuration, DescribeResponse, Extent, Member, ReplicaState, ReplicaStatus};
+use api::internal::{
+    Configuration, DescribeResponse, Extent, Member, ReplicaState, ReplicaStatus, ShardWork, Work,
+};
 use coordination::records::MemberRecord;
 use model::{Level, NodeId, Shard, Table, TableId, TableState};
 
@@ -76,6 +78,22 @@ impl World {
             }
             self.node(node).replicas.push(replica);
         }
+    }
+
+    /// A node reports only this keyed work, in units a second.
+    pub(crate) fn set_work(&mut self, shard: u32, node: u64, all: u64, of_hottest_key: u64) {
+        let work = ShardWork {
+            table: self.table.id.0,
+            shard,
+            keyed_work: 10 * all,
+            hottest_key_work: 10 * of_hottest_key,
+            ..ShardWork::default()
+        };
+        self.node(node).work = Some(Work {
+            seconds: 10.0,
+            shards: vec![work],
+            index_keys: Vec::new(),
+        });
     }
 
     pub(crate) fn remove(&mut self, shard: u32, nodes: &[u64]) {

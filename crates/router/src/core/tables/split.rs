@@ -7,8 +7,10 @@
 //! 5. One write to ZooKeeper *lists* the children in the place of their parent.
 //! 6. The nodes remove the parent.
 //!
-//! The [`driver`] asks for steps 1 to 3, and takes step 5. The [`planner`] decides when.
+//! The [`driver`] asks for steps 1 to 3, and takes step 5. The [`planner`] decides when, and
+//! [`busy`] tells it which shards have too much load.
 
+pub(crate) mod busy;
 pub(crate) mod driver;
 pub(crate) mod planner;
 

@@ -1,14 +1,14 @@
-//! Splits the shards that are too large, and finishes the splits that others have left.
+//! Splits the shards that are too large or busy, and finishes the splits that others have left.
 //!
-//! The nodes only name the tables that have such work. The controller asks for the replicas if
-//! there is any. [`crate::core::tables::split`] has the steps.
+//! The nodes only name the tables that have such work, and report their load. The controller asks
+//! for the replicas if there is any work. [`crate::core::tables::split`] has the steps.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use coordination::records::OversizedShard;
-use model::{Level, TableId};
+use model::{CollectTree as _, Level, TableId};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::{debug, warn};
@@ -17,15 +17,17 @@ use super::features::soon;
 use super::pace::LookSchedule;
 use crate::core::admin::Admin;
 use crate::core::data_nodes::ask::{Purpose, Question};
+use crate::core::data_nodes::describe::Answers;
 use crate::core::directory::Snapshot;
 use crate::core::placement::Cluster;
 use crate::core::reporter::{Reports, Splits};
+use crate::core::tables::split::busy::{Due, Watch};
 use crate::core::tables::split::planner::{Plan, Planner};
 use crate::core::tables::split::{self, driver};
 
 /// The first pause between two looks.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
-/// The longest pause between them.
+/// The longest pause between them. The nodes report the load of at least this time.
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 /// With a lower split size, shards outgrow it within seconds. So the pause does not grow.
 const SMALL_BYTES: u64 = 64 << 20;
@@ -45,15 +47,11 @@ impl Drop for Reporting<'_> {
 /// Runs until it is dropped.
 pub(super) async fn run(admin: &Admin) {
     let split_bytes = admin.options.split_bytes;
-    let longest = if (1..SMALL_BYTES).contains(&split_bytes) {
-        FIRST_PAUSE
-    } else {
-        LONGEST_PAUSE
-    };
-    let mut schedule = LookSchedule::new(&admin.directory, FIRST_PAUSE, longest);
+    let mut schedule = LookSchedule::new(&admin.directory, FIRST_PAUSE, longest_pause(admin));
+    let mut watch = Watch::new(admin.options.split_by_load);
     let (mut planner, mut drivers) = (Planner::new(split_bytes), JoinSet::new());
     let (begin, reporting) = (Instant::now(), Reporting(&admin.reports));
-    let mut settle = FIRST_PAUSE;
+    let (mut settle, mut waits) = (FIRST_PAUSE, admin.reports.waits());
     loop {
         let mut ended = tokio::select! {
             biased;
@@ -79,10 +77,16 @@ pub(super) async fn run(admin: &Admin) {
             }
         }
         let snapshot = Arc::clone(&admin.directory.snapshot());
-        let tables = tables_with_work(admin, &snapshot).await;
+        let totals = totals(admin, &snapshot).await;
+        let mut due = watch.observe(begin.elapsed(), &snapshot, &totals);
+        // An older router would not know the table's tag, and an older node does not measure.
+        if !due.is_empty() && admin.check_level(Level::FORMAT_7, soon()).await.is_err() {
+            due.clear();
+        }
+        let tables = tables_with_work(&totals, &due);
         let mut plan = Plan::default();
         if !tables.is_empty() {
-            plan = look(admin, &tables, &mut planner, begin).await;
+            plan = look(admin, &tables, &due, &mut planner, begin).await;
             schedule.looked_at(&snapshot);
         } else if drivers.is_empty() {
             planner = Planner::new(split_bytes);
@@ -101,6 +105,10 @@ pub(super) async fn run(admin: &Admin) {
                 (id, failure)
             });
         }
+        let failed = plan.failed_by_load.into_iter();
+        waits.set(
+            failed.map(|(table, why)| (format!("Splitting a busy shard of table {table}"), why)),
+        );
         let oversized = plan
             .oversized
             .into_iter()
@@ -112,20 +120,40 @@ pub(super) async fn run(admin: &Admin) {
     }
 }
 
-async fn tables_with_work(admin: &Admin, snapshot: &Snapshot) -> BTreeSet<TableId> {
-    if !snapshot.complete || snapshot.tables().next().is_none() {
-        return BTreeSet::new();
+fn longest_pause(admin: &Admin) -> Duration {
+    let by_load = admin.options.split_by_load;
+    if (1..SMALL_BYTES).contains(&admin.options.split_bytes) {
+        FIRST_PAUSE
+    } else if by_load.is_on() {
+        (by_load.after / 4).clamp(FIRST_PAUSE, LONGEST_PAUSE)
+    } else {
+        LONGEST_PAUSE
     }
+}
+
+async fn totals(admin: &Admin, snapshot: &Snapshot) -> Answers {
+    if !snapshot.complete || snapshot.tables().next().is_none() {
+        return Answers::new();
+    }
+    let options = &admin.options;
+    let with_work = options.split_by_load.is_on();
     admin
         .data_nodes
-        .splitting_tables(&snapshot.live, admin.options.split_bytes)
+        .totals_for_splits(&snapshot.live, options.split_bytes, with_work)
         .await
+}
+
+fn tables_with_work(totals: &Answers, due: &Due) -> BTreeSet<TableId> {
+    let named = totals.values().flatten();
+    let named = named.flat_map(|it| it.splitting_tables.iter().copied().map(TableId));
+    named.chain(due.keys().map(|id| id.table)).collect_tree()
 }
 
 /// Lists the children that serve, and plans the next splits.
 async fn look(
     admin: &Admin,
     tables: &BTreeSet<TableId>,
+    due: &Due,
     planner: &mut Planner,
     begin: Instant,
 ) -> Plan {
@@ -150,6 +178,7 @@ async fn look(
     planner.plan(
         begin.elapsed(),
         &Cluster::new(&snapshot, &answers),
+        due,
         veto.as_deref(),
     )
 }

@@ -79,6 +79,7 @@ pub(crate) async fn perform(admin: &Admin, id: ShardId, work: Work) -> Result<()
     let mut driver = Driver::new(admin, id, None);
     match work {
         Work::Begin => {}
+        Work::BeginAt(hash) => driver.at = Some(hash),
         Work::Continue(cut) => {
             (driver.at, driver.cut, driver.has_begun) = (Some(cut.at), Some(cut), true);
         }

@@ -5,6 +5,7 @@
 //! | is retired | none: it only remains to list its children |
 //! | has had copies for a while | continue if a majority has them, and else abandon them. Their driver may be dead |
 //! | is too large | begin, the largest first, if it is [ready] and none of its nodes copies another shard |
+//! | is [busy](super::busy) | the same, the widest first, unless one that is too large waits for its nodes |
 //!
 //! A shard rests after a failure, at least as long as the attempt took. So it can't keep its nodes
 //! from splitting other shards.
@@ -14,8 +15,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api::internal::Cut;
-use model::{Backoff, CollectTree as _, NodeId, Shard, ShardId, Table, TableState, split};
+use model::{
+    Backoff, CollectTree as _, HashRange, NodeId, Shard, ShardId, Table, TableName, TableState,
+    split,
+};
 
+use super::busy::Due;
 use crate::core::placement::Cluster;
 
 /// No split begins in a table with this many shards. The rest of its record is for running splits.
@@ -28,7 +33,7 @@ const GRACE: Duration = Duration::from_secs(5);
 const REST: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
 
 /// A shard's leader and the version of its members, or else why it can't split now.
-pub(super) fn ready(
+pub(crate) fn ready(
     cluster: &Cluster<'_>,
     table: &Table,
     shard: &Shard,
@@ -91,7 +96,10 @@ fn obstacle(cluster: &Cluster<'_>, id: ShardId, node: NodeId) -> Option<&'static
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Work {
+    /// Halves the bytes.
     Begin,
+    /// Cuts at this hash.
+    BeginAt(u64),
     Continue(Cut),
     Abandon(Cut),
 }
@@ -104,9 +112,11 @@ pub(crate) struct Plan {
     pub(crate) splitting: usize,
     /// The shards that are too large and can't split, with the reasons. The largest is the first.
     pub(crate) oversized: Vec<(ShardId, String)>,
+    /// Why the last attempt to split a busy shard has failed, by its table.
+    pub(crate) failed_by_load: BTreeMap<TableName, String>,
 }
 
-/// What the planner remembers of a shard that is too large or splits.
+/// What the planner remembers of a shard that should split, or does.
 #[derive(Default)]
 struct History {
     undriven_since: Option<Duration>,
@@ -116,6 +126,33 @@ struct History {
     /// The number of attempts that have ended. Each doubles the next rest.
     attempts: u32,
     rests_until: Duration,
+}
+
+/// A shard that should split, or does.
+#[derive(Clone, Copy)]
+struct Candidate<'a> {
+    id: ShardId,
+    table: &'a Table,
+    shard: &'a Shard,
+    is_large: bool,
+    /// How many shards its table may get by load. 0 unless the shard is due by load.
+    most_shards: usize,
+}
+
+impl Candidate<'_> {
+    /// Whether its table has room for one more split by load, beside the `active` splits.
+    fn fits(&self, active: &BTreeSet<ShardId>) -> bool {
+        let of_table = active.iter().filter(|it| it.table == self.id.table);
+        self.table.shards.len() + of_table.count() < self.most_shards
+    }
+
+    fn begin(&self) -> Work {
+        if self.is_large {
+            Work::Begin
+        } else {
+            Work::BeginAt(self.shard.range.middle())
+        }
+    }
 }
 
 #[derive(Default)]
@@ -149,21 +186,13 @@ impl Planner {
         &mut self,
         now: Duration,
         cluster: &Cluster<'_>,
+        due_by_load: &Due,
         veto: Option<&str>,
     ) -> Plan {
-        let limit = self.split_bytes;
-        let is_large = |id| limit > 0 && cluster.bytes(id) > limit;
-        let mut shards = Vec::new();
-        for table in cluster.tables().filter(|it| it.export().is_none()) {
-            let due = table
-                .shard_ids()
-                .filter(|it| is_large(it.0) || cluster.is_splitting(it.0));
-            shards.extend(due.map(|(id, shard)| (id, table, shard)));
-        }
-        shards.sort_by_cached_key(|it| Reverse(cluster.bytes(it.0)));
+        let shards = self.candidates(cluster, due_by_load);
         let mut active: BTreeSet<_> = shards
             .iter()
-            .map(|it| it.0)
+            .map(|it| it.id)
             .filter(|id| cluster.is_splitting(*id))
             .collect_tree();
         let mut plan = Plan {
@@ -173,7 +202,10 @@ impl Planner {
         active.extend(self.running.keys());
         let (mut busy, mut has_reserved) = (self.busy_nodes(cluster), false);
         let mut histories = std::mem::take(&mut self.histories);
-        for (id, table, shard) in shards.into_iter().filter(|it| !cluster.is_retired(it.0)) {
+        for candidate in shards.into_iter().filter(|it| !cluster.is_retired(it.id)) {
+            let Candidate {
+                id, table, shard, ..
+            } = candidate;
             let history = self
                 .histories
                 .entry(id)
@@ -186,9 +218,14 @@ impl Planner {
             let is_due = obstacle.is_none()
                 && takeover.is_none()
                 && !is_driven
-                && now >= history.rests_until;
+                && now >= history.rests_until
+                && (candidate.is_large || !has_reserved && candidate.fits(&active));
+            if let Some(failure) = history.failure.clone().filter(|_| !candidate.is_large) {
+                plan.failed_by_load.insert(table.name.clone(), failure);
+            }
             let reason = obstacle.or_else(|| history.failure.clone());
-            if has_lasted(&mut history.blocked_since, reason.is_some(), now) && takeover.is_none() {
+            let is_blocked = has_lasted(&mut history.blocked_since, reason.is_some(), now);
+            if is_blocked && candidate.is_large && takeover.is_none() {
                 plan.oversized.extend(reason.map(|reason| (id, reason)));
             }
             let is_left = has_lasted(
@@ -199,16 +236,42 @@ impl Planner {
             let has_slot =
                 active.len() < MAX_SPLITS && !shard.nodes.iter().any(|it| busy.contains(it));
             if is_left || is_due && has_slot {
-                plan.start.push((id, takeover.unwrap_or(Work::Begin)));
+                plan.start.push((id, takeover.unwrap_or(candidate.begin())));
                 self.running.insert(id, (now, shard.nodes.clone()));
                 active.insert(id);
                 busy.extend(&shard.nodes);
-            } else if is_due && !std::mem::replace(&mut has_reserved, true) {
+            } else if is_due && candidate.is_large && !std::mem::replace(&mut has_reserved, true) {
                 // Otherwise smaller shards might never leave all its nodes free at once.
                 busy.extend(&shard.nodes);
             }
         }
         plan
+    }
+
+    /// The shards that should split or do, the most urgent first.
+    fn candidates<'a>(&self, cluster: &Cluster<'a>, due_by_load: &Due) -> Vec<Candidate<'a>> {
+        let mut candidates = Vec::new();
+        for table in cluster.tables().filter(|it| it.export().is_none()) {
+            for (id, shard) in table.shard_ids() {
+                let is_large = self.split_bytes > 0 && cluster.bytes(id) > self.split_bytes;
+                let most_shards = due_by_load.get(&id).copied();
+                if is_large || most_shards.is_some() || cluster.is_splitting(id) {
+                    candidates.push(Candidate {
+                        id,
+                        table,
+                        shard,
+                        is_large,
+                        most_shards: most_shards.unwrap_or_default(),
+                    });
+                }
+            }
+        }
+        candidates.sort_by_cached_key(|it| {
+            let HashRange { first, last } = it.shard.range;
+            let bytes = it.is_large.then(|| cluster.bytes(it.id));
+            Reverse((bytes, last - first))
+        });
+        candidates
     }
 
     /// The nodes that copy a shard, or are about to.
@@ -255,7 +318,12 @@ mod tests {
     const CUT: Cut = Cut { at: 100, from: 0 };
 
     fn plan(planner: &mut Planner, world: &mut World, second: u64) -> Plan {
-        planner.plan(Duration::from_secs(second), &world.cluster(), None)
+        planner.plan(
+            Duration::from_secs(second),
+            &world.cluster(),
+            &Due::new(),
+            None,
+        )
     }
 
     fn started(planner: &mut Planner, world: &mut World, second: u64) -> Vec<u32> {
@@ -293,6 +361,45 @@ mod tests {
             planner.ended(Duration::from_secs(100), ShardId::new(7, shard), None);
         }
         assert_eq!(started(planner, world, 1000), [0]);
+    }
+
+    /// The work that begins if these shards are due by load, in a table that may have so many.
+    fn by_load(world: &mut World, numbers: &[u32], most: usize) -> Vec<(u32, Work)> {
+        let due = numbers.iter().map(|&it| (ShardId::new(7, it), most));
+        let due: Due = due.collect_tree();
+        let plan = Planner::new(10).plan(Duration::ZERO, &world.cluster(), &due, None);
+        let started = plan.start.into_iter();
+        started.map(|(id, work)| (id.number, work)).collect()
+    }
+
+    #[test]
+    fn busy_shards_are_halved_as_far_as_their_table_has_room() {
+        let world = &mut World::new(&[[1, 2, 3], [4, 5, 6]]);
+        let halves = [(0, Work::BeginAt(1 << 62)), (1, Work::BeginAt(3 << 62))];
+        assert_eq!(by_load(world, &[0, 1], 4), halves);
+        assert_eq!(by_load(world, &[0, 1], 3), halves[..1]);
+        world.replica(0, 1).copy = Some(CUT);
+        assert_eq!(by_load(world, &[0, 1], 3), []);
+    }
+
+    #[test]
+    fn the_failure_of_a_busy_shard_is_reported_but_not_as_too_large() {
+        let (planner, world) = (&mut Planner::new(10), &mut World::new(&[[1, 2, 3]]));
+        let id = ShardId::new(7, 0);
+        planner.ended(Duration::ZERO, id, Some("a backfill".to_owned()));
+        for now in [Duration::ZERO, GRACE] {
+            let plan = planner.plan(now, &world.cluster(), &[(id, 9)].into(), None);
+            assert!(plan.failed_by_load.values().eq(["a backfill"]));
+            assert!(plan.oversized.is_empty());
+        }
+    }
+
+    #[test]
+    fn no_busy_shard_splits_while_a_large_one_waits_for_its_nodes() {
+        let world = &mut sized(&[([4, 5, 6], 1), ([1, 2, 3], 20), ([1, 2, 3], 30)]);
+        assert_eq!(by_load(world, &[0], 99), [(2, Work::Begin)]);
+        world.replica(1, 1).bytes = 1;
+        assert_eq!(by_load(world, &[0], 99).len(), 2);
     }
 
     #[test]
@@ -360,8 +467,8 @@ mod tests {
             change(&mut world);
             world.replica(0, 1).bytes = 11;
             let veto = (reason == "older version").then_some(reason);
-            let [first, later] =
-                [Duration::ZERO, GRACE].map(|now| planner.plan(now, &world.cluster(), veto));
+            let [first, later] = [Duration::ZERO, GRACE]
+                .map(|now| planner.plan(now, &world.cluster(), &Due::new(), veto));
             assert!(
                 first.start.is_empty() && first.oversized.is_empty(),
                 "{reason}"
