@@ -831,6 +831,48 @@ catalogue! {
         needs: "many shards, one of which has most of the nearest items",
         caught_by: Test("router"),
     }
+    BackgroundCountsAsLoad "background-counts-as-load" {
+        mistake: "Scans, backfills and restores count for the load of a shard.",
+        violates: "a table that clients don't use by key keeps its shards",
+        needs: "a table that is scanned or backed up for long",
+        caught_by: Ci("widening", "calm-tables-stay"),
+    }
+    HotKeyCountsAsLoad "hot-key-counts-as-load" {
+        mistake: "The work of a shard's hottest key counts for its load.",
+        violates: "a table with one hot key keeps its shards",
+        needs: "a hot key",
+        caught_by: Ci("widening", "calm-tables-stay"),
+    }
+    ReplayCountsAsLoad "replay-counts-as-load" {
+        mistake: "A write counts as load on each replica, and again when a restart repeats the log.",
+        violates: "followers, a restart and a new leader never look like load",
+        needs: "writes a little below the limit",
+        caught_by: Ci("widening", "calm-tables-stay"),
+    }
+    WidthIgnored "width-ignored" {
+        mistake: "A busy shard splits however narrow it is.",
+        violates: "load never gives a table more than eight shards for each node",
+        needs: "a table that stays busy",
+        caught_by: Ci("widening", "width-is-bounded"),
+    }
+    LeaderMovesWithoutGain "leader-moves-without-gain" {
+        mistake: "A leadership moves although no node's share becomes more even.",
+        violates: "some time after the last split, nothing moves",
+        needs: "nothing",
+        caught_by: Ci("widening", "balancing-ends"),
+    }
+    BusyKeyUnchecked "busy-key-unchecked" {
+        mistake: "A follower answers the query of a busy key without the router's last write.",
+        violates: "own writes are read, at any replica",
+        needs: "a key with many queries, and a query right after a write",
+        caught_by: Ci("widening", "own-writes-are-read"),
+    }
+    ScanSkipsGap "scan-skips-gap" {
+        mistake: "A scan skips the hashes between the answers of two empty shards.",
+        violates: "a scan returns each item, while shards split during its page",
+        needs: "an item in the upper child of a split that the router has not noticed",
+        caught_by: Ci("widening", "scans-are-whole"),
+    }
     ScanSkipsShards "scan-skips-shards" {
         mistake: "A scan ends with the first shard that has no further items.",
         violates: "linearizability: a scan misses items that were written",

@@ -20,6 +20,13 @@
 //! | `stops-end` | it stops once the shards can spare it, if it is cut off, or if all nodes are asked |
 //! | `sick-node-steps-aside` | soon after a disk became sick, its node leads nothing, and consistent reads succeed |
 //! | `sick-leaders-stay` | while all disks are slow or hang, each shard keeps its leader |
+//! | `busy-tables-widen` | after nodes have joined, none leads more than 1.3 times its share of a busy table |
+//! | `width-is-bounded` | load gives no table more than eight shards for each node |
+//! | `calm-tables-stay` | idle, pinned and scanned tables keep their shards, and so does one with a hot key |
+//! | `balancing-ends` | some time after the last split, no replica and no leader moves |
+//! | `requests-succeed` | no request fails while tables widen |
+//! | `own-writes-are-read` | the eventual queries of a busy key show the last write, at any replica |
+//! | `scans-are-whole` | a scan returns each item once, while shards split during its pages |
 
 mod absence;
 mod backlog;
@@ -32,6 +39,7 @@ mod load;
 mod sick_disks;
 mod stopping;
 mod tables;
+mod widening;
 
 use std::time::Duration;
 
@@ -42,6 +50,7 @@ use tokio::sync::{mpsc, oneshot};
 
 pub(crate) use self::function::Collector;
 use self::load::Writes;
+pub(crate) use self::widening::SPLIT_BY_LOAD;
 use crate::addresses::grpc_address;
 use crate::archives::Violation;
 use crate::cluster::Cluster;
@@ -117,6 +126,7 @@ impl Script {
             Drill::Stopping => self.stop_after_each_yes().await,
             Drill::SickDisks => self.sicken_disks_in_turn().await,
             Drill::CutLink => self.cut_links_in_turn().await,
+            Drill::Widening => self.widen_under_load().await,
         }
     }
 

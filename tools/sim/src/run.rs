@@ -89,10 +89,10 @@ const LOOK_AT_TABLES: u64 = 50_000;
 pub fn run(seed: u64, scenario: &Scenario, print: bool) -> Report {
     panics::keep();
     let mut run = Run::new(seed, scenario, print);
-    let result = if scenario.is_large() {
-        run.large()
-    } else if let Some(drill) = scenario.drill {
+    let result = if let Some(drill) = scenario.drill {
         run.scripted(drill)
+    } else if scenario.is_large() {
+        run.large()
     } else {
         run.whole()
     };

@@ -72,7 +72,7 @@ impl Scenario {
     /// Whether the cluster is too large for checks at each turn. It then has zones, and a fixed
     /// course instead of random faults.
     pub fn is_large(&self) -> bool {
-        self.nodes > 100
+        self.nodes >= 100
     }
 
     /// How long shards may refuse writes after the last fault because of clock faults, in
@@ -187,7 +187,9 @@ pub fn all() -> Vec<Scenario> {
         drills::cut_link(),
         drills::stopping(),
         drills::sick_disks(),
+        drills::widening(),
         large::hundred_nodes(),
+        large::hundred_nodes_busy(),
     ]
 }
 

@@ -10,7 +10,7 @@ use storage::log::LogOptions;
 use crate::invariants::Bounds;
 use crate::network::Regions;
 use crate::rng::Rng;
-use crate::scenario::Scenario;
+use crate::scenario::{Drill, Scenario};
 use crate::workload::{
     BACKUP_SHARDS, BATCH_SHARDS, BUCKET, Course, DIARY_SHARDS, FEATURE_SHARDS, ITEM_SHARDS,
     PURGE_SHARDS,
@@ -142,6 +142,11 @@ pub(super) fn timing(scenario: &Scenario) -> router::Timing {
     }
     if scenario.drill.is_some() {
         timing.backups.round_every = Duration::from_secs(3);
+    }
+    if scenario.drill == Some(Drill::Widening) {
+        timing.balance_every = Duration::from_secs(3);
+        // Some pages end early, but most get far enough to probe shards.
+        timing.page_time = Duration::from_millis(25);
     }
     if let Some(work) = scenario.workload.jobs {
         // No export outlasts its copy, and an import records its progress within a file.

@@ -1,4 +1,4 @@
-//! Scenarios that check progress under load, over three regions. Each follows a fixed script.
+//! Scenarios that check progress under load, most over three regions. Each follows a fixed script.
 
 use super::{Scenario, base};
 use crate::fault::Kind;
@@ -18,6 +18,7 @@ pub enum Drill {
     CutLink,
     Stopping,
     SickDisks,
+    Widening,
 }
 
 const FAR: [u64; 3] = [150; 3];
@@ -107,4 +108,15 @@ pub(super) fn sick_disks() -> Scenario {
 pub(super) fn cut_link() -> Scenario {
     let about = "two distant regions can't reach each other, but both reach the third";
     scripted(Drill::CutLink, FAR, 2000, base("cut-link", about))
+}
+
+/// It has no regions, so that all replicas share the queries of a busy key.
+pub(super) fn widening() -> Scenario {
+    let about = "busy tables widen when nodes join, and all others keep their shards";
+    Scenario {
+        drill: Some(Drill::Widening),
+        nodes: 4,
+        replace_millis: Some(60_000),
+        ..base("widening", about)
+    }
 }

@@ -1,7 +1,8 @@
-//! A cluster of 100 nodes and 10,000 shards. `run/large.rs` says what happens to it.
+//! Clusters of 100 nodes.
 
-use super::{Scenario, base, table};
+use super::{Scenario, base, drills, table};
 
+/// `run/large.rs` says what happens to it.
 pub(super) fn hundred_nodes() -> Scenario {
     let mut scenario = base(
         "hundred-nodes",
@@ -15,5 +16,15 @@ pub(super) fn hundred_nodes() -> Scenario {
         seconds: 600,
         replace_millis: Some(10_000),
         ..scenario
+    }
+}
+
+pub(super) fn hundred_nodes_busy() -> Scenario {
+    Scenario {
+        name: "hundred-nodes-busy",
+        about: "busy tables from three nodes widen over 100",
+        nodes: 100,
+        seconds: 600,
+        ..drills::widening()
     }
 }
