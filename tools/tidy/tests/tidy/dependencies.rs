@@ -117,6 +117,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ("pulse", &[], &["tokio"]),
     ("watchdog", &["mutants"], &["tonic"]),
     ("stint", &[], &["tokio"]),
+    ("meter", &[], &["tokio"]),
     (
         "environment",
         &["mutants", "stint"],
@@ -137,6 +138,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
             "coordination",
             "environment",
             "items",
+            "meter",
             "model",
             "mutants",
             "raft",
@@ -155,6 +157,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
             "dynamodb",
             "environment",
             "items",
+            "meter",
             "model",
             "mutants",
             "policy",
