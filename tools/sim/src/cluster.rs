@@ -342,13 +342,12 @@ impl Cluster {
         let (split_bytes, functions) = (self.split_bytes, self.functions.clone());
         let collector = self.collector.clone();
         let widens = self.drill == Some(Drill::Widening);
+        let by_load = widens.then(|| crate::drill::split_by_load(self.is_large));
         host.start(&self.network, move |environment, exit| {
             let mut options = router::Options::new(coordination, id.at(PORT));
             options.timing = timing;
             options.split_bytes = split_bytes;
-            if widens {
-                options.split_by_load = crate::drill::SPLIT_BY_LOAD;
-            }
+            options.split_by_load = by_load.unwrap_or(options.split_by_load);
             options.backup_store = backup_store.map(|store| store as _);
             options.backup_keys = backup_keys.unwrap_or_default();
             options.accept_plain_until = accept_plain_until;

@@ -50,7 +50,7 @@ use tokio::sync::{mpsc, oneshot};
 
 pub(crate) use self::function::Collector;
 use self::load::Writes;
-pub(crate) use self::widening::SPLIT_BY_LOAD;
+pub(crate) use self::widening::split_by_load;
 use crate::addresses::grpc_address;
 use crate::archives::Violation;
 use crate::cluster::Cluster;

@@ -27,11 +27,14 @@ use crate::disks::Death;
 use crate::network::HostId;
 use crate::znodes::tables_of;
 
-/// The limit of the routers in this drill.
-pub(crate) const SPLIT_BY_LOAD: SplitByLoad = SplitByLoad {
-    units: 4,
-    after: Duration::from_secs(4),
-};
+/// The limit of the routers in this drill. In a large cluster, new shards have time to spread before
+/// they split again, as with the default.
+pub(crate) fn split_by_load(is_large: bool) -> SplitByLoad {
+    SplitByLoad {
+        units: 4,
+        after: Duration::from_secs(if is_large { 60 } else { 4 }),
+    }
+}
 
 /// How much more than the mean the busiest node may lead.
 const MOST_SKEW: f64 = 1.3;
@@ -47,7 +50,8 @@ struct Scale {
     first_shards: u32,
     /// How long the layout must stay the same at the end.
     quiet: Duration,
-    deadline: Duration,
+    /// How long after the last split something may still move.
+    balancing: Duration,
 }
 
 impl Scale {
@@ -57,14 +61,14 @@ impl Scale {
                 nodes,
                 first_shards: 2,
                 quiet: 15 * SECOND,
-                deadline: 150 * SECOND,
+                balancing: 40 * SECOND,
             }
         } else {
             Self {
                 nodes,
                 first_shards: 12,
-                quiet: Duration::from_mins(10),
-                deadline: Duration::from_mins(40),
+                quiet: Duration::from_mins(2),
+                balancing: Duration::from_mins(10),
             }
         }
     }
@@ -128,18 +132,26 @@ impl Script {
 
     /// Waits until nothing has split or moved for a while.
     async fn until_settled(&self, scale: Scale, before: &[Table]) -> Checked {
-        let (begun, mut changed, mut last) = (Instant::now(), Instant::now(), Layout::new());
-        while changed.elapsed() < scale.quiet {
+        let (mut split_at, mut changed_at) = (Instant::now(), Instant::now());
+        let mut last = Layout::new();
+        while changed_at.elapsed() < scale.quiet {
             sleep(SECOND).await;
             let tables = self.tables().await?;
             self.check_widths(scale, before, &tables)?;
             let now = layout(&tables);
-            if now != last {
-                (changed, last) = (Instant::now(), now);
-                let widths: Vec<_> = last.iter().map(|(name, it)| (name, it.len())).collect();
-                let seen = format!("after {} s: {widths:?}", begun.elapsed().as_secs());
-                self.require("balancing-ends", begun.elapsed() < scale.deadline, seen)?;
+            if now == last {
+                continue;
             }
+            if widths(&now) != widths(&last) {
+                split_at = Instant::now();
+            }
+            (changed_at, last) = (Instant::now(), now);
+            let late = split_at.elapsed();
+            let seen = format!(
+                "a change {late:.0?} after the last split: {:?}",
+                widths(&last)
+            );
+            self.require("balancing-ends", late < scale.balancing, seen)?;
         }
         let skew = self.skew_of_leaders("uniform", scale).await?;
         let seen = format!("the busiest node leads {skew:.3} times the mean of `uniform`");
@@ -187,7 +199,7 @@ impl Script {
                 .await;
             sleep(3 * SECOND).await;
             self.start_nodes(vec![node]).await;
-            sleep(3 * SPLIT_BY_LOAD.after).await;
+            sleep(3 * split_by_load(false).after).await;
         })
         .await;
     }
@@ -202,4 +214,8 @@ fn layout(tables: &[Table]) -> Layout {
     };
     let named = tables.iter().map(|it| (it.name.to_string(), shards(it)));
     named.collect()
+}
+
+fn widths(layout: &Layout) -> Vec<(&String, usize)> {
+    layout.iter().map(|(name, it)| (name, it.len())).collect()
 }
