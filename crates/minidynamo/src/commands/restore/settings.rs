@@ -121,7 +121,7 @@ pub(super) fn names(settings: &Value) -> Option<String> {
     let all = [
         ("expiry", settings["TimeToLiveAttribute"].is_string()),
         ("stream", settings[STREAM]["StreamEnabled"] == true),
-        ("tags", !settings["Tags"][0].is_null()),
+        ("tags", has_dropped_tags(settings)),
         ("deletion protection", settings[PROTECTION] == true),
         (
             "point-in-time restore",
@@ -133,4 +133,10 @@ pub(super) fn names(settings: &Value) -> Option<String> {
         .filter_map(|(name, is_on)| is_on.then_some(name))
         .collect();
     (!names.is_empty()).then(|| names.join(", "))
+}
+
+/// Every restore keeps the tag for splits by load.
+fn has_dropped_tags(settings: &Value) -> bool {
+    let mut tags = settings["Tags"].as_array().into_iter().flatten();
+    tags.any(|it| it["Key"] != tags::SPLIT_BY_LOAD)
 }

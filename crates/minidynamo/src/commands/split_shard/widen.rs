@@ -25,13 +25,14 @@ const REFUSAL_TIMEOUT: Duration = Duration::from_mins(1);
 /// The same while a split runs. A large shard takes longer than one call.
 const SPLIT_TIMEOUT: Duration = Duration::from_mins(10);
 const PAUSE: Duration = Duration::from_secs(1);
-const ADVICE: &str = "the splits so far remain, and you can repeat the command";
+const ADVICE: &str = "then repeat the command";
 
 pub(super) async fn run(table: &str, wanted: usize, context: &Context) -> Result<(), Failure> {
     let mut shards = context.client.describe_table(table).await?.shards;
     let (before, mut progress) = (shards.len(), Instant::now());
+    let mut said = BTreeSet::new();
     while shards.len() < wanted {
-        let refusal = split_all(table, next_to_split(&shards, wanted), context).await?;
+        let refusal = split_all(table, next_to_split(&shards, wanted), &mut said, context).await?;
         let count = shards.len();
         shards = context.client.describe_table(table).await?.shards;
         if shards.len() > count {
@@ -50,6 +51,9 @@ pub(super) async fn run(table: &str, wanted: usize, context: &Context) -> Result
         }
         sleep(PAUSE).await;
     }
+    if before > wanted {
+        output::remark("note: shards never merge");
+    }
     let count = shards.len();
     output::print(&if context.json() {
         json!({"table": table, "shards": count, "shards_before": before}).to_string()
@@ -59,9 +63,11 @@ pub(super) async fn run(table: &str, wanted: usize, context: &Context) -> Result
 }
 
 /// Tries each shard once, unless all refuse for long. Returns the last refusal that may pass.
+/// Prints those that were not `said` yet.
 async fn split_all(
     table: &str,
     mut waiting: Vec<&ShardDescription>,
+    said: &mut BTreeSet<String>,
     context: &Context,
 ) -> Result<Option<client::Error>, Failure> {
     let split = |it: &ShardDescription| {
@@ -75,7 +81,13 @@ async fn split_all(
         for result in join_all(take_wave(&mut waiting).into_iter().map(split)).await {
             match result {
                 Ok(_) => progress = Instant::now(),
-                Err(error) if error.reason().is_some_and(may_pass) => refusal = Some(error),
+                Err(error) if error.reason().is_some_and(may_pass) => {
+                    let line = format!("will try again: {error}");
+                    if said.insert(line.clone()) {
+                        output::remark(&line);
+                    }
+                    refusal = Some(error);
+                }
                 Err(error) => return Err(Failure::from(error).with_advice(ADVICE)),
             }
         }

@@ -15,7 +15,7 @@ use crate::core::tables::split::busy::{self, KeyedWork, Rules};
 use crate::core::tables::split::planner;
 
 /// A key with less of its shard's work is not to blame if the shard stays just below the limit.
-const HOT_SHARE: f64 = 0.25;
+const HOT_SHARE: f64 = 0.5;
 
 /// The shards of a table that have the same reason.
 #[derive(Default)]

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ::dynamodb::tags::{self, SHARDS, SPLIT_BY_LOAD};
-use model::{CollectTree as _, Shard, ShardId, Table, TableId, TableState};
+use model::{Shard, ShardId, Table, TableId, TableState};
 
 use crate::core::data_nodes::describe::Answers;
 use crate::core::directory::Snapshot;
@@ -159,24 +159,25 @@ impl Watch {
         }
     }
 
-    /// Takes the nodes' latest answers. A shard that is not busy in them begins anew.
+    /// Takes the nodes' latest answers. A shard begins anew if it is not busy in them, or may not
+    /// split. So the time of an index's backfill does not count once the index serves.
     pub(crate) fn observe(&mut self, now: Duration, snapshot: &Snapshot, answers: &Answers) -> Due {
-        let busy = keyed_work(answers).into_iter();
-        let busy = busy.filter(|(_, work)| self.limit.is_exceeded_by(work.load()));
-        let since = |id| self.since.get(&id).copied().unwrap_or(now);
-        self.since = busy.map(|(id, _)| (id, since(id))).collect_tree();
-        if self.since.is_empty() {
-            return Due::new();
+        let (earlier, rules) = (std::mem::take(&mut self.since), Rules::new(snapshot));
+        let mut due = Due::new();
+        for (id, work) in keyed_work(answers) {
+            if self.limit.is_exceeded_by(work.load())
+                && let Some(table) = snapshot.by_id(id.table).map(|it| &it.value)
+                && let Some(shard) = table.shard(id.number)
+                && let Ok(most) = rules.most_shards(table, shard)
+            {
+                let since = earlier.get(&id).copied().unwrap_or(now);
+                self.since.insert(id, since);
+                if now.saturating_sub(since) >= self.limit.after {
+                    due.insert(id, most);
+                }
+            }
         }
-        let rules = Rules::new(snapshot);
-        let has_lasted = |since: Duration| now.saturating_sub(since) >= self.limit.after;
-        let lasting = self.since.iter().filter(|(_, since)| has_lasted(**since));
-        let due = lasting.filter_map(|(&id, _)| {
-            let table = &snapshot.by_id(id.table)?.value;
-            let most = rules.most_shards(table, table.shard(id.number)?).ok()?;
-            Some((id, most))
-        });
-        due.collect_tree()
+        due
     }
 }
 

@@ -43,6 +43,11 @@ fn a_shard_is_due_after_the_load_of_all_replicas_has_lasted() {
     assert!(!is_due(watch, world, 301) && !is_due(watch, world, 600));
     assert!(is_due(watch, world, 601));
 
+    tag(world, SPLIT_BY_LOAD, "false");
+    assert!(!is_due(watch, world, 602));
+    tag(world, SPLIT_BY_LOAD, "true");
+    assert!(!is_due(watch, world, 603) && is_due(watch, world, 903));
+
     let off = &mut Watch::new(SplitByLoad::OFF);
     assert!(!is_due(off, world, 0) && !is_due(off, world, 9999));
 }
