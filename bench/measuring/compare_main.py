@@ -7,7 +7,7 @@ import sys
 import time
 from pathlib import Path
 
-from .command_line import ROOT, add_server_options, apply_server_options, between, new_parser, write_result
+from .command_line import ROOT, add_server_options, apply_server_options, between, new_parser, program, write_result
 from .compare_indexes import measure_indexes
 from .compare_plot import draw
 from .compare_ratios import chosen, sides
@@ -41,22 +41,26 @@ def parse(arguments: list[str]) -> argparse.Namespace:
         "--only", action="append", default=[], metavar="TEXT",
         help="only ratios with this text in their names; may be repeated. `indexes` measures indexes and streams",
     )
-    add("--json", type=Path, metavar="FILE", help="default: bench/results/dynamodb.json; none with --only")
+    add("--other", type=program, metavar="FILE", help="compare the plain table with this binary, and with no peer")
+    add("--json", type=Path, metavar="FILE", help="default: bench/results/dynamodb.json; none with --only or --other")
     add("--svg", type=Path, metavar="FILE", help="the picture (default: the JSON file's name with the ending svg)")
     for name, (values, full, quick, meaning) in SIZES.items():
         add(f"--{name.replace('_', '-')}", type=values, metavar="N", help=f"{meaning} (default: {full}, quick {quick})")
     add_server_options(parser)
     add_dynoxide_option(parser)
-    for name, program in PROGRAMS.items():
-        add(f"--{name}", default=program, metavar="FILE", help=f"the program `{program}`")
+    for name, default in PROGRAMS.items():
+        add(f"--{name}", default=default, metavar="FILE", help=f"the program `{default}`")
     options = parser.parse_args(arguments)
     if options.grpc:
         parser.exit(2, "bench/compare has no --grpc: measure gRPC with `minidynamo bench`\n")
     for name, (_, full, quick, _) in SIZES.items():
         setattr(options, name, getattr(options, name) or (quick if options.quick else full))
+    if options.other and (options.svg or options.only == ["indexes"]):
+        parser.error("--other has no picture, and does not measure indexes")
     # A partial comparison must not replace a complete one.
-    options.json = options.json or (None if options.only else ROOT / "bench/results/dynamodb.json")
-    options.svg = options.svg or (options.json and options.json.with_suffix(".svg"))
+    options.json = options.json or (None if options.only or options.other else ROOT / "bench/results/dynamodb.json")
+    if options.json and not options.other:
+        options.svg = options.svg or options.json.with_suffix(".svg")
     return options
 
 
@@ -69,7 +73,7 @@ def setting(options: argparse.Namespace) -> Json:
             "minidynamo": first_line(options.binary, "--version"),
             "commit": first_line("git", "describe", "--always", "--dirty"),
             "etcd": first_line(options.etcd, "--version"),
-            "emulator": first_line(options.dynoxide, "--version"),
+            "other" if options.other else "emulator": first_line(options.other or options.dynoxide, "--version"),
             "nginx": first_line(options.nginx, "-v"),
             "redis": first_line(options.redis, "--version"),
             "zookeeper": first_line("dpkg-query", "--show", "--showformat=${Version}", "libzookeeper-java"),
@@ -84,8 +88,9 @@ def main() -> None:
     if options.only == ["indexes"]:
         measure_indexes(options)
         return
-    options.dynoxide = options.dynoxide or installed_dynoxide()
-    scenarios, document = chosen(options.quick, options.only), setting(options)
+    if not options.other:
+        options.dynoxide = options.dynoxide or installed_dynoxide()
+    scenarios, document = chosen(options.quick, options.only, bool(options.other)), setting(options)
     if "security" in scenarios and options.seconds > MOST_SIGNED_SECONDS:
         sys.exit(f"signatures would expire: give at most --seconds {MOST_SIGNED_SECONDS}, or --only other ratios")
     if document["machine"]["filesystem"] in ("tmpfs", "ramfs"):
@@ -94,7 +99,8 @@ def main() -> None:
     for scenario, ratios in scenarios.items():
         runs |= run_scenario(scenario, sides(ratios), options)
     document |= results([it for ratios in scenarios.values() for it in ratios], runs)
-    report("\n{minidynamo} beside {emulator}".format_map(document["versions"]))
+    versions = document["versions"]
+    report(f"\n{versions['minidynamo']} beside {versions['other' if options.other else 'emulator']}")
     report("\n" + as_text(document))
     if options.json:
         write_result(options.json, json.dumps(document, indent=2) + "\n")

@@ -11,9 +11,10 @@ from .items import ITEM_BYTES
 
 LARGE_BYTES, FEW_ITEMS, DELETES, UPDATES = 100_000, 100_000, 300_000, 15_000
 # These three give the name in reports for each name in JSON.
-QUANTITIES = {"rate": "rate", "p50": "p50", "p99": "p99", "disk": "bytes to disk"}
+QUANTITIES = {"rate": "rate", "p50": "p50", "p99": "p99", "cpu": "CPU time", "disk": "bytes to disk"}
 SYSTEMS = {
     "servers": "3 servers",
+    "other": "other binary",
     "dev": "dev",
     "local": "local",
     "single": f"{FEW_ITEMS:,} items",
@@ -123,10 +124,20 @@ def scenarios(quick: bool) -> dict[str, list[Ratio]]:
     }
 
 
-def chosen(quick: bool, only: list[str]) -> dict[str, list[Ratio]]:
+def scenarios_in_turns(quick: bool) -> dict[str, list[Ratio]]:
+    """Three servers against three of another binary, under each load that they have in the plain table."""
+    paired = {}
+    for name, ratios in (("everyday", everyday(quick)), ("pairs", pairs(quick))):
+        points = dict.fromkeys(point for point, system in sides(ratios) if system == "servers")
+        paired[name] = [ratio(it, point, "servers", "other") for point in points for it in ("rate", "p99", "cpu")]
+    return paired
+
+
+def chosen(quick: bool, only: list[str], has_other: bool = False) -> dict[str, list[Ratio]]:
+    available = scenarios_in_turns if has_other else scenarios
     if not only:
-        return scenarios(quick)
-    every = scenarios(quick=False)
+        return available(quick)
+    every = available(quick=False)
     names = [str(it) for ratios in every.values() for it in ratios]
     for text in only:
         if not any(text in name for name in names):

@@ -5,6 +5,7 @@ from statistics import median
 from typing import Any
 
 from .compare_ratios import SYSTEMS, Point, Ratio, Side
+from .pairs import doubt
 from .processes import spread
 from .usage import Observed
 
@@ -44,6 +45,8 @@ def ratio_row(ratio: Ratio, runs: Runs) -> Json:
         values = [over["disk_bytes"] / ratio.over[0].value_size for over, _ in rounds]
     elif quantity == "rate":
         values = [over["throughput"] / under["throughput"] for over, under in rounds]
+    elif quantity == "cpu":
+        values = [over["cpu_micros"] / under["cpu_micros"] for over, under in rounds]
     else:
         values = [over["latency_micros"][quantity] / under["latency_micros"][quantity] for over, under in rounds]
     return {"name": str(ratio), "quantity": quantity, "measured": summary(values), "headline": ratio.headline}
@@ -97,5 +100,7 @@ def as_text(document: Json) -> str:
         lines += limited or ["The generator had time to spare in each run, if the machine was otherwise idle."]
     lines += [f"Up to {100 * document['foreign_max']:.0f} % of the machine was used by others during a run.", ""]
     width = max(len(it["name"]) for it in document["ratios"])
-    lines += (f"{it['name']:<{width}}  {spread(it['measured'].values(), 2)} ×" for it in document["ratios"])
+    for row in document["ratios"]:
+        measured = row["measured"].values()
+        lines.append(f"{row['name']:<{width}}  {spread(measured, 2)} ×{doubt(measured)}")
     return "\n".join(lines)

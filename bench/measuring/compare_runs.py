@@ -6,6 +6,7 @@ import time
 from argparse import Namespace
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
+from itertools import groupby
 from typing import Any
 
 from .clients import Flood, Served, flooding, signed_flood
@@ -27,6 +28,7 @@ from .items import (
 )
 from .machine import CORES
 from .native_clients import Etcd, Redis, Writers
+from .pairs import in_order
 from .processes import Cluster, progress
 from .protocol import Connection
 from .usage import io_counters, observing, wait_for_rest
@@ -148,9 +150,9 @@ def prepared(scenario: str, sides: list[Side], options: Namespace) -> Iterator[d
         for name in names:
             systems[name] = System(name, scenario, clusters.enter_context(running(name, options)), options)
             systems[name].prepare()
-        if any((point.work, name) == (TRANSACT, "servers") for point, name in sides):
+        for name in {name for point, name in sides if point.work == TRANSACT} & {"servers", "other"}:
             progress("warming ZooKeeper up")
-            with systems["servers"].load(Point(TRANSACT)):
+            with systems[name].load(Point(TRANSACT)):
                 time.sleep(ZOOKEEPER_WARMUP_SECONDS / (3 if options.quick else 1))
         yield systems
 
@@ -163,7 +165,8 @@ def run_scenario(scenario: str, sides: list[Side], options: Namespace) -> Runs:
             if number == 1 or scenario not in PREPARED_ONCE:
                 clusters.close()
                 systems = clusters.enter_context(prepared(scenario, sides, options))
-            for point, name in sides:
-                runs[point, name].append(systems[name].run(point, options.seconds))
-                progress(f"{number}/{options.rounds}  {progress_line(point, name, runs[point, name][-1])}")
+            for _, same_load in groupby(sides, key=lambda side: side[0]):
+                for point, name in in_order(list(same_load), number - 1):
+                    runs[point, name].append(systems[name].run(point, options.seconds))
+                    progress(f"{number}/{options.rounds}  {progress_line(point, name, runs[point, name][-1])}")
     return runs

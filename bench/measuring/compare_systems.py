@@ -13,11 +13,12 @@ from .protocol import KEYS_FILE, Endpoint
 
 @contextmanager
 def running(system: str, options: Namespace) -> Iterator[Cluster]:
-    with Binary(options.binary, addresses=new_addresses()).empty_cluster() as cluster:
+    binary = options.other if system == "other" else options.binary
+    with Binary(binary, addresses=new_addresses()).empty_cluster() as cluster:
         address = free_address()
         host, port = address.split(":")
         match system:
-            case "servers" | "plain":
+            case "servers" | "other" | "plain":
                 cluster.start_servers()
             case "keys" | "certs":
                 start_secured(cluster, with_tls=system == "certs")

@@ -9,6 +9,7 @@ rows:
   node      one node on both sets, without peers
 
 A run with fashion and texts at their full size also draws the picture.
+With --other, there are only these two rows, and the other binary takes the place of the peers.
 """
 
 import argparse
@@ -26,14 +27,25 @@ from statistics import mean, median
 from typing import NamedTuple
 
 from .clients import OPERATIONS, Flood, flooding, light_client, percentile
-from .command_line import BINARY_HELP, BUILT, ROOT
+from .command_line import BINARY_HELP, BUILT, ROOT, program
 from .dynoxide import add_dynoxide_option, installed_dynoxide
-from .processes import DYNAMODB, DYNAMODB_OF_SERVERS, Binary, megabytes, report, spread
+from .pairs import RESTING_SECONDS, RESTING_SHARE, in_turns, pair_text, ratio_text
+from .processes import (
+    DYNAMODB,
+    DYNAMODB_OF_SERVERS,
+    Binary,
+    free_address,
+    megabytes,
+    report,
+    share_of_a_core,
+    spread,
+    wait_until,
+)
 from .vector_data import FILTERS, QUERIES, TEXTS, Data, fashion, nearest, tenfold, texts
 from .vector_plot import Curves, draw
 from .vector_systems import TABLE, Connect, Table, code_bytes, dynoxide, flat_index, one_node, postgres, search_body
 
-CLIENTS, ROUNDS = 8, 3
+CLIENTS, ROUNDS, PAIRED_ROUNDS = 8, 3, 5
 RECALL = 0.99
 EF_SEARCH = (10, 14, 20, 28, 40, 56, 80, 112, 160, 224, 320, 450, 640, 1000)
 # Against pgvector, by filter. The picture has these filters.
@@ -41,6 +53,7 @@ AIMS = {None: 1, "hundredth": 3}
 
 parser = argparse.ArgumentParser("bench/vectors", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
 parser.add_argument("--binary", default=BUILT, metavar="FILE", help=BINARY_HELP)
+parser.add_argument("--other", type=program, metavar="FILE", help="the binary to compare with, in turns")
 add_dynoxide_option(parser)
 parser.add_argument(
     "--only", action="extend", type=lambda rows: rows.split(","), metavar="ROWS", help="with commas (default: all)"
@@ -78,10 +91,6 @@ class Ours(NamedTuple):
 
 def filter_name(by: str | None) -> str:
     return f"filter of {100 / FILTERS[by]:g} %" if by else "no filter"
-
-
-def times(dividends: list[float], divisors: list[float]) -> str:
-    return spread((one / other for one, other in zip(dividends, divisors, strict=True)), 2) + " x"
 
 
 def one_client(data: Data, by: str | None, connect: Connect, drawn_as: str | None) -> Point:
@@ -166,13 +175,13 @@ def against_plans(data: Data, by: str | None, plans: dict[str, tuple[Point, Conn
         point, connect = plans[name]
         row, together = f"{data.name}, {filter_name(by)}, pgvector for {' and '.join(labels)}", rate(data, connect)
         report(f"{row}: {name}, {point}; {spread(together)} with {CLIENTS} clients")
-        ratios = f"{times(ours.points[by].rates, point.rates)}; {times(ours.rates[by], together)}"
+        ratios = f"{ratio_text(ours.points[by].rates, point.rates)}; {ratio_text(ours.rates[by], together)}"
         report(f"{row}: one node has {ratios} with {CLIENTS} clients" + (f" (aim: {AIMS[by]})" if by in AIMS else ""))
 
 
 def against_peers(data: Data) -> None:
     ours, flat = node(data), one_client(data, None, flat_index(data), "faiss, flat")
-    report(f"{data.name}, faiss: {flat}; one node has {times(ours.points[None].rates, flat.rates)} (aim: 5)")
+    report(f"{data.name}, faiss: {flat}; one node has {ratio_text(ours.points[None].rates, flat.rates)} (aim: 5)")
     with postgres(data) as server:
         seconds = server.load()
         ratio = f"one node takes {ours.load_seconds / seconds:.2f} x (aim: at most 0.5)"
@@ -193,6 +202,36 @@ def against_peers(data: Data) -> None:
             against_plans(data, by, plans)
 
 
+def searches_in_turns(data: Data, tables: list[Table], by: str | None) -> None:
+    row, connects = f"{data.name}, {filter_name(by)}", [table.searches(by) for table in tables]
+    own_rates, other_rates = in_turns(connects, PAIRED_ROUNDS, lambda it: rate(data, it, 1)[0])
+    report(f"{row}: searches a second with {CLIENTS} clients: {pair_text(own_rates, other_rates)}")
+    own, other = in_turns(connects, PAIRED_ROUNDS, lambda it: one_client(data, by, it, None))
+    rates = pair_text([it.per_second for it in own], [it.per_second for it in other])
+    report(f"{row}: searches a second with one client: {rates}")
+    report(f"{row}: recall {mean(it.recall for it in own):.4f} against {mean(it.recall for it in other):.4f}")
+
+
+def against_other(data: Data) -> None:
+    """Each round of the load has a new node. Those of the last round stay for the searches."""
+    binaries, tables = [ARGUMENTS.binary, ARGUMENTS.other], dict[int, Table]()
+    with ExitStack() as own_node, ExitStack() as other_node:
+
+        def load(side: int) -> float:
+            running, address = (own_node, other_node)[side], free_address()
+            running.close()
+            pid = running.enter_context(one_node(binaries[side], address, free_address()))
+            tables[side] = Table(data, [address])
+            seconds = tables[side].load()
+            wait_until("the node to rest", lambda: share_of_a_core([pid], 0, RESTING_SECONDS) < RESTING_SHARE)
+            return seconds
+
+        own, other = in_turns(range(len(binaries)), ROUNDS, load)
+        report(f"{data}: seconds until all can be searched: {pair_text(own, other, 1)}")
+        for by in (None, *FILTERS):
+            searches_in_turns(data, [tables[0], tables[1]], by)
+
+
 def against_dynoxide(data: Data) -> None:
     ours, version = node(data), subprocess.check_output([ARGUMENTS.dynoxide, "--version"], text=True).strip()
     with dynoxide(ARGUMENTS.dynoxide) as address:
@@ -201,7 +240,7 @@ def against_dynoxide(data: Data) -> None:
         report(f"{data}, {version}: all can be searched after {table.load(probes=1):.1f} s")
         for by in AIMS:
             point = one_client(data, by, table.searches(by), None)
-            ratio = times(ours.points[by].rates, point.rates)
+            ratio = ratio_text(ours.points[by].rates, point.rates)
             report(f"{data.name}, {filter_name(by)}, {version}: {point}; one node has {ratio}")
 
 
@@ -237,7 +276,7 @@ def three(data: Data) -> None:
 
 def million(data: Data) -> None:
     few, many = (node(it).points[None].p50s for it in (data, tenfold(data)))
-    report(f"million: p50 is {times(many, few)} that of {len(data.vectors):,} vectors (aim: at most 5)")
+    report(f"million: p50 is {ratio_text(many, few)} that of {len(data.vectors):,} vectors (aim: at most 5)")
 
 
 def main() -> None:
@@ -250,6 +289,8 @@ def main() -> None:
         ("three", three, texts),
         ("million", million, texts),
     ]
+    if ARGUMENTS.other:
+        steps = [("fashion", against_other, fashion), ("texts", against_other, texts)]
     rows = dict.fromkeys(row for row, _, _ in steps)
     wanted = set(ARGUMENTS.only or rows)
     if unknown := wanted - set(rows):
@@ -260,7 +301,7 @@ def main() -> None:
         parser.error(f"{ARGUMENTS.binary} is missing: run `cargo build --profile dist`, or give --binary")
     if "dynoxide" in wanted:
         ARGUMENTS.dynoxide = ARGUMENTS.dynoxide or installed_dynoxide()
-    is_drawn = {"fashion", "texts"} <= wanted and ARGUMENTS.vectors >= TEXTS
+    is_drawn = {"fashion", "texts"} <= wanted and ARGUMENTS.vectors >= TEXTS and not ARGUMENTS.other
     conditions = f"One client asks one node. Both share {len(os.sched_getaffinity(0))} cores. Up and right is better."
     for row, measure, data in steps:
         if row in wanted:

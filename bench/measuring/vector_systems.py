@@ -183,11 +183,11 @@ class Table:
 
 
 @contextmanager
-def one_node(binary: str) -> Iterator[int]:
+def one_node(binary: str, dynamodb: str = DYNAMODB, admin: str = ADMIN) -> Iterator[int]:
     """Syncs its writes, as PostgreSQL does. Gives the id of the process."""
     with tempfile.TemporaryDirectory() as directory:
         command = [binary, "dev", "--nodes", "1", "--data-dir", directory, "--fresh-index-reads", "false"]
-        command += ["--listen", "127.0.0.1:0", "--admin-listen", ADMIN, "--dynamodb-listen", DYNAMODB]
+        command += ["--listen", "127.0.0.1:0", "--admin-listen", admin, "--dynamodb-listen", dynamodb]
         with started(command) as process:
             process.until_ready()
             yield process.pid
