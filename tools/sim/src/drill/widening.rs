@@ -48,6 +48,8 @@ struct Scale {
     nodes: usize,
     /// Of the tables that should widen.
     first_shards: u32,
+    /// The puts of `skewed` in a second. Most of its first shards are then busy.
+    skewed_puts: u32,
     /// How long the layout must stay the same at the end.
     quiet: Duration,
     /// How long after the last split something may still move.
@@ -60,6 +62,7 @@ impl Scale {
             Self {
                 nodes,
                 first_shards: 2,
+                skewed_puts: 20,
                 quiet: 15 * SECOND,
                 balancing: 40 * SECOND,
             }
@@ -67,6 +70,7 @@ impl Scale {
             Self {
                 nodes,
                 first_shards: 12,
+                skewed_puts: 60,
                 quiet: Duration::from_mins(2),
                 balancing: Duration::from_mins(10),
             }
@@ -85,7 +89,7 @@ impl Script {
         self.split_beside_scans("sparse").await?;
         let before = self.tables().await?;
         self.start_nodes(nodes).await;
-        self.with_clients(scale.nodes, self.until_settled(scale, &before))
+        self.with_clients(scale, self.until_settled(scale, &before))
             .await?;
         self.restart_beside_writes(first[self.seed as usize % 3])
             .await;

@@ -10,6 +10,7 @@ use model::KeyHash;
 use serde_json::{Value, json};
 use tokio::time::{MissedTickBehavior, interval};
 
+use super::Scale;
 use crate::drill::{Checked, SECOND, Script};
 use crate::rng::Rng;
 
@@ -81,16 +82,16 @@ impl Script {
     /// Runs all clients until `work` ends, or one of them finds a violation.
     pub(super) async fn with_clients(
         &self,
-        nodes: usize,
+        scale: Scale,
         work: impl Future<Output = Checked>,
     ) -> Checked {
         let mut rng = Rng::new(self.seed, "skewed keys");
         // Each of eight shards for a node would still be busy.
-        let batches = (3 * nodes / 2) as u32;
+        let batches = (3 * scale.nodes / 2) as u32;
         let clients = [
             repeat(SECOND / batches, AT_ONCE, |it| self.read_any("uniform", it)).boxed(),
             repeat(2 * SECOND, AT_ONCE, |it| self.read_any("pinned", it)).boxed(),
-            repeat(SECOND / 20, AT_ONCE, move |_| {
+            repeat(SECOND / scale.skewed_puts, AT_ONCE, move |_| {
                 self.write_skewed(rng.number())
             })
             .boxed(),

@@ -3,6 +3,8 @@
 //! A plan may compare every shard with every node. So all that a comparison needs is in one list,
 //! and zones are numbers.
 
+use std::collections::BTreeMap;
+
 use model::{NodeId, Shard};
 
 use crate::core::placement::Cluster;
@@ -10,7 +12,8 @@ use crate::core::placement::Cluster;
 /// Small replicas move together up to this size. Their moves take looks of the controller, and
 /// hardly any work.
 const SMALL_BYTES: u64 = 64 << 20;
-/// They are at most one in so many of a usual node's replicas, because a move can pause a shard.
+/// They are at most one in so many of a usual node's replicas, because a move can pause a shard. A
+/// fuller node gives that part of its own away, or it would take long to relieve in a large cluster.
 const SMALL_ONE_IN: usize = 12;
 /// Each costs its node a read of the table's record.
 const MOST_SMALL: usize = 32;
@@ -25,6 +28,14 @@ pub(super) struct Moves {
 }
 
 impl Moves {
+    /// No moves yet, for a node with so many replicas.
+    fn none(replicas: usize) -> Self {
+        Self {
+            small: (replicas / SMALL_ONE_IN).min(MOST_SMALL),
+            ..Self::default()
+        }
+    }
+
     /// Whether a replica of this size may move too, if the limit for large ones is `limit`.
     pub(super) fn admit(self, bytes: u64, limit: usize) -> bool {
         self.count < limit || self.count < self.small && self.bytes + bytes <= SMALL_BYTES
@@ -62,14 +73,15 @@ impl Nodes {
     /// Counts no moves yet.
     pub(super) fn new(cluster: &Cluster<'_>) -> Self {
         let members = &cluster.snapshot.members;
-        let tables = cluster.tables();
-        let replicas: usize = tables
-            .map(|it| it.shards.len() * it.replicas as usize)
-            .sum();
-        let none = Moves {
-            small: (replicas / members.len().max(1) / SMALL_ONE_IN).min(MOST_SMALL),
-            ..Moves::default()
-        };
+        let mut held = BTreeMap::<NodeId, usize>::new();
+        let mut replicas = 0;
+        for table in cluster.tables() {
+            replicas += table.shards.len() * table.replicas as usize;
+            for node in table.shards.iter().flat_map(|it| &it.nodes) {
+                *held.entry(*node).or_default() += 1;
+            }
+        }
+        let usual = replicas / members.len().max(1);
         let all = members.iter().enumerate().map(|(position, (&id, member))| {
             let mut zones = members.values().map(|other| &other.zone);
             let first = zones.position(|zone| zone.is_some() && *zone == member.zone);
@@ -80,8 +92,8 @@ impl Nodes {
                 load: cluster.load(id) as f64,
                 is_open: cluster.answer(id).is_some() && !member.draining && !cluster.is_full(id),
                 has_failed: false,
-                arriving: none,
-                leaving: none,
+                arriving: Moves::none(usual),
+                leaving: Moves::none(held.get(&id).map_or(usual, |own| usual.max(*own))),
             }
         });
         Self { all: all.collect() }

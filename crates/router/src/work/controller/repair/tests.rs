@@ -509,6 +509,19 @@ fn pairs_of_nodes_move_at_once_and_none_waits_for_another() {
 }
 
 #[test]
+fn a_full_node_sends_small_replicas_to_many_empty_ones_at_once() {
+    let mut world = World::new(&"abc".repeat(10), &[FIRST; 60]);
+    world.transfers = false;
+    world.run(Timing::default().balance_every.as_secs() + 1);
+    let (mut from, mut to): (Vec<_>, Vec<_>) = world.moves().into_iter().unzip();
+    from.sort_unstable();
+    assert_eq!(from, [[1; 5], [2; 5], [3; 5]].concat());
+    to.sort_unstable();
+    to.dedup();
+    assert_eq!(to.len(), 15);
+}
+
+#[test]
 fn many_small_replicas_move_together() {
     for (bytes, moves) in [(0, 4), (30 << 20, 2), (GIB, 1)] {
         let mut world = World::new("abcd", &[FIRST; 64]);
