@@ -10,7 +10,7 @@ from statistics import median
 from .processes import Process
 
 # No read waits for these threads.
-BACKGROUND_THREADS = ("state-flush", "state-merge", "state-upkeep", "state-check")
+BACKGROUND_THREADS = ("state-flush", "state-merge", "state-upkeep", "state-check", "state-filter")
 # Linux adds to a thread's time when the thread goes to sleep.
 SETTLE_SECONDS = 0.002
 

@@ -2695,6 +2695,30 @@ catalogue! {
         needs: "a bad block",
         caught_by: Test("storage"),
     }
+    FilterLacksDeletions "filter-lacks-deletions" {
+        mistake: "A flush leaves the keys of its deletions out of the first level's filter.",
+        violates: "a get returns what its view has",
+        needs: "a get of a key that a lower level still has",
+        caught_by: Test("storage"),
+    }
+    FilterSkipsError "filter-skips-error" {
+        mistake: "The first level's filter counts a table as complete after a failed read.",
+        violates: "a get returns what its view has",
+        needs: "a bad block while the filter is built",
+        caught_by: Test("storage"),
+    }
+    FilterTrustsAnyMerge "filter-trusts-any-merge" {
+        mistake: "The first level's filter counts a merge's result as complete, although it lacks an input.",
+        violates: "a get returns what its view has",
+        needs: "a rewrite while the filter is built",
+        caught_by: Test("storage"),
+    }
+    IncompleteFilterUsed "incomplete-filter-used" {
+        mistake: "Gets ask the first level's filter while it lacks a table.",
+        violates: "a get returns what its view has",
+        needs: "a get while the filter is built",
+        caught_by: Test("storage"),
+    }
     DeletionUnmarked "deletion-unmarked" {
         mistake: "A partition gets no marker in a table that has only deletions of it.",
         violates: "a scan returns what its view has",

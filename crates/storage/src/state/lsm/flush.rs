@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::error::Stop;
-use super::format::{Memtable, SeqNo, Style, Table};
+use super::format::{Memtable, Probe, SeqNo, Style, Table};
 use super::output::{Output, Settings};
 use super::writer::Writer;
 use super::{LOOK_EVERY, Shared, journal};
@@ -147,15 +147,19 @@ impl Shared {
             keep_free_bytes: None,
         };
         let mut output = Output::new(self, settings);
-        let mut plain_bytes = 0;
+        let (mut plain_bytes, mut hashes) = (0, Vec::new());
         for entry in sealed.memtable.newest() {
             output.pace()?;
             if !drops.hides(&entry.key, entry.seqno) {
                 plain_bytes += entry.bytes();
+                if entry.value.is_some() || !mutant!(FilterLacksDeletions) {
+                    hashes.push(Probe::new(&entry.key).hash);
+                }
                 output.add(entry)?;
             }
         }
         let tables = output.finish()?;
+        self.first_filters.add(&tables, &hashes);
         let activity = &mut self.writer.lock().activity;
         activity.flushed_bytes += tables.iter().map(|it| it.bytes).sum::<u64>();
         activity.flushed_plain_bytes += plain_bytes;

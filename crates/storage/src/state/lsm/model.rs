@@ -402,6 +402,9 @@ impl World {
             58..72 => self.read(),
             _ => self.write(0),
         }
+        if choice % 4 == 0 {
+            shared.fill_filter();
+        }
         if self.random.random_ratio(1, 8) {
             self.note_remains();
         }
@@ -467,6 +470,7 @@ fn the_model_notices_each_broken_rule() {
         Mutant("DropEndsEarly"),
         Mutant("EmptySortKeySkipped"),
         Mutant("FailedRangeIgnored"),
+        Mutant("FilterLacksDeletions"),
         Mutant("ForeignBlockBelieved"),
         Mutant("HoleNotAsked"),
         Mutant("JournalGapIgnored"),

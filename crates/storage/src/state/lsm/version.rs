@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::drops::{Drops, Keys, common, overlapping};
+use super::first_filter::KeyBits;
 use super::format::{Entries, Entry, Memtable, Probe, Reach, SeqNo, Table, directed};
 use crate::keys::{Marker, contains};
 use crate::state::StoreError;
@@ -35,6 +36,8 @@ pub(super) struct Tree {
     pub(super) flushed: Option<SeqNo>,
     /// The oldest journal with later batches.
     pub(super) journal: u64,
+    /// It has all keys of the first level, but not those of holes.
+    pub(super) first_filter: Option<Arc<KeyBits>>,
 }
 
 /// Keys that a damaged table may have, and that its rewrite could not read. The table stays outside
@@ -83,6 +86,14 @@ impl Tree {
 
     pub(super) fn first_level(&self) -> &[Run] {
         &self.runs[self.levels..]
+    }
+
+    /// The runs that may have a key.
+    fn runs_for(&self, probe: Probe<'_>) -> &[Run] {
+        match &self.first_filter {
+            Some(filter) if !filter.may_have(probe) => &self.runs[..self.levels],
+            _ => &self.runs,
+        }
     }
 
     /// Checks a change that should replace exactly the tables `gone` of `old` by `new`.
@@ -144,7 +155,7 @@ impl Version {
             return Ok(entry.value.filter(|_| !self.drops.hides(key, entry.seqno)));
         }
         let probe = Probe::within(key, reach);
-        let mut found = self.in_runs(&self.tree.runs, probe)?;
+        let mut found = self.in_runs(self.tree.runs_for(probe), probe)?;
         for Hole { table, .. } in self.tree.holes_at(key).filter(|_| !mutant!(HoleNotAsked)) {
             if found
                 .as_ref()

@@ -77,7 +77,7 @@ pub(crate) struct Table {
 #[derive(Clone, Copy)]
 pub(crate) struct Probe<'a> {
     pub(crate) key: &'a [u8],
-    hash: u64,
+    pub(crate) hash: u64,
     reach: Reach,
 }
 
@@ -209,6 +209,11 @@ impl Table {
 
     pub(crate) fn is_damaged(&self) -> bool {
         matches!(*self.health.lock(), Health::Damaged(_))
+    }
+
+    /// With its markers and stamps, so it has at most so many keys.
+    pub(crate) fn entry_count(&self) -> u64 {
+        self.entry_count
     }
 
     /// What it keeps in memory.
