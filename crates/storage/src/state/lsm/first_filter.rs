@@ -199,6 +199,7 @@ impl Shared {
         self.recent.resize(self.shares().items);
     }
 
+    #[expect(clippy::unnecessary_wraps, reason = "as all threads of the store")]
     pub(super) fn run_filter(self: &Arc<Self>) -> Result<(), StoreError> {
         let (mut seen_lists, mut looked_at) = (None, Instant::now());
         while self.wait_until(|it| Some(it.lists) != seen_lists || looked_at.elapsed() > RETRY) {
