@@ -28,7 +28,7 @@ use crate::state::StoreError;
 
 /// In a full filter, about one absent key of 200 passes.
 const KEYS_PER_WORD: u64 = 4;
-/// Each of the two filters takes at most this fraction of the memory for recent items.
+/// Each of the two filters takes at most this fraction of the memory for memtables and recent items.
 const BUDGET_PART: u64 = 32;
 /// A filter has room for so many runs like the largest. Writers are slowed down before that.
 const RUNS_OF_ROOM: u64 = 32;
