@@ -482,7 +482,7 @@ fn wrong_answers_to_a_repeated_transaction_are_noticed() {
         let runtime = runtime.enable_all().build().unwrap();
         runtime.block_on(repeated_while_a_shard_is_late());
     };
-    assert_noticed(Mutant("RepeatConfirmedEarly"), late, "an `Ok` value");
+    assert_noticed(Mutant("RepeatConfirmedEarly"), late, CONFIRMED_EARLY);
     let silent = a_repeated_transaction_is_not_called_cancelled_unless_a_shard_has_answered;
     assert_noticed(
         Mutant("CancelledUnasked"),
@@ -573,6 +573,10 @@ async fn a_router_that_is_paused_while_it_waits_for_a_token_does_not_call_the_re
     assert_eq!(reason(second), Reason::OutcomeUnknown);
 }
 
+/// On a busy machine the second call may give up before the token's shard answers. Then the third
+/// one shows this fault.
+const CONFIRMED_EARLY: &str = "confirmed before all shards have applied it";
+
 async fn repeated_while_a_shard_is_late() {
     let stage = stage().await;
     let other = stage.another().await;
@@ -587,6 +591,7 @@ async fn repeated_while_a_shard_is_late() {
         // applied.
         stage.lose_ledger().await;
         let second = transact_with(&other, items(), &token, millis(1000)).await;
+        assert!(second.is_err(), "{CONFIRMED_EARLY}");
         assert_eq!(reason(second), Reason::OutcomeUnknown);
         let third = transact_with(&other, items(), &token, DEADLINE);
         let (third, ()) = tokio::join!(third, async {
@@ -602,6 +607,7 @@ async fn repeated_while_a_shard_is_late() {
             };
             let found = other.key_value().get(within(DEADLINE, get)).await;
             let version = found.unwrap().into_inner().version;
+            assert!(version >= round, "{CONFIRMED_EARLY}");
             assert_eq!(version, round, "written once in each round");
         }
         stage.at_rest().await;
