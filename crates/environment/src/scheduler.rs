@@ -447,7 +447,7 @@ impl Scheduler {
     fn wake(&self, mut state: MutexGuard<'_, State>) {
         let slices = state.slices.release(Instant::now());
         let bytes = state.slice_bytes();
-        self.wake_requests(state);
+        self.wake_requests(state, None);
         for Step { waiter, number } in slices {
             let scheduler = self.clone();
             let _ = waiter.send(Slice {
@@ -458,8 +458,10 @@ impl Scheduler {
         }
     }
 
-    fn wake_requests(&self, mut state: MutexGuard<'_, State>) {
-        let turns = state.queues.release();
+    /// `freed` is the flow of a request that has just ended.
+    fn wake_requests(&self, mut state: MutexGuard<'_, State>, freed: Option<Flow>) {
+        let mut turns = freed.map_or_else(Vec::new, |it| state.queues.release_into_reserve(it));
+        turns.extend(state.queues.release());
         // A turn whose waiter has just left is dropped, which needs the lock.
         drop(state);
         for Released { waiter, ticket } in turns {
@@ -572,7 +574,7 @@ impl Drop for Turn {
             state.queues.note_departure(self.ticket.flow, joined, true);
         }
         state.queues.finish(&self.ticket);
-        self.scheduler.wake_requests(state);
+        self.scheduler.wake_requests(state, Some(self.ticket.flow));
     }
 }
 

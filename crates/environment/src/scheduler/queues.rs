@@ -20,7 +20,10 @@
 //! that has been no flood for about two seconds is a *light client*, and so is a new flow that asks
 //! for little.
 //!
-//! A flow with little under way does not queue. It uses a *reserve* beside the window.
+//! A flow with little under way does not queue. It uses a *reserve* beside the window. If a burst
+//! or a short stall makes a light client queue, each of its requests that ends lets the next one
+//! into the reserve. The window alone may never empty that queue: a single large put fills it, so
+//! the light client's turns can come more slowly than its new requests.
 //!
 //! A window does not hold back requests that end at once, such as reads from memory. So each flood
 //! also gets an *allowance* for each tick, and *rests* when it has spent that. This applies only if
@@ -143,7 +146,7 @@ pub(super) struct Released<W> {
 /// How a request got its turn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Way {
-    /// Into the reserve, at once.
+    /// Into the reserve.
     Reserve,
     /// Into the window, at once.
     Window,
@@ -271,6 +274,10 @@ impl<W: Waiter> Queue<W> {
 
     fn is_flood(&self, period: u64) -> bool {
         self.flooded.is_some_and(|at| period - at <= FLOOD_PERIODS)
+    }
+
+    fn is_light(&self, period: u64) -> bool {
+        period > self.suspect_until
     }
 
     /// Whether it has spent its allowance, and must wait for a later tick.
@@ -542,6 +549,32 @@ impl<W: Waiter> Queues<W> {
         released
     }
 
+    /// If this flow is a light client, returns its waiting requests that may run in the reserve now.
+    pub(super) fn release_into_reserve(&mut self, flow: Flow) -> Vec<Released<W>> {
+        let mut released = Vec::new();
+        let (room, period) = (self.room(), self.period);
+        // The other half stays free for flows that don't wait.
+        while self.in_reserve.total() < RESERVE * self.wave / 2
+            && let Some(queue) = self.flows.get_mut(&flow)
+            && queue.length > 0
+            && queue.under_way + queue.usual.unwrap_or(0) <= self.wave
+            && queue.is_light(period)
+            && !queue.is_backed_up(room, period)
+        {
+            let next = queue.take_wave(1, period);
+            queue.begin(next.iter().map(|it| it.cost).sum(), self.allowance, period);
+            if queue.length == 0 {
+                self.order.retain(|it| it.flow != flow);
+                self.resting.retain(|it| it.flow != flow);
+            }
+            for Member { cost, waiter } in next {
+                let ticket = self.begin(flow, cost, Way::Reserve);
+                released.push(Released { waiter, ticket });
+            }
+        }
+        released
+    }
+
     /// Counts a request in the window or the reserve.
     fn begin(&mut self, flow: Flow, cost: u64, way: Way) -> Ticket {
         self.account(way).this_period += cost;
@@ -624,7 +657,7 @@ impl<W: Waiter> Queues<W> {
             if queue.is_flood(period) {
                 self.flooded.insert(flow.lane);
                 demand = demand | Demand::CLIENTS | flow.as_flood();
-            } else if period > queue.suspect_until {
+            } else if queue.is_light(period) {
                 demand = demand | Demand::CLIENTS | Demand::LIGHT;
             } else if queue.used == period {
                 demand = demand | Demand::CLIENTS;

@@ -125,6 +125,38 @@ async fn a_flood_is_held_back_only_beside_others_on_a_full_machine() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_light_client_stops_queueing_soon_after_a_burst_beside_large_puts() {
+    /// Returns how long it has waited for its turn.
+    async fn put(scheduler: Scheduler, tenant: u64, cost: u64, place: u64) -> Duration {
+        let sent = Instant::now();
+        let _turn = turn(&scheduler, tenant, cost, place).await.unwrap();
+        let waited = sent.elapsed();
+        sleep(60 * MILLI).await;
+        waited
+    }
+    let mut rig = Rig::full();
+    let flood = rig.repeat(8, |scheduler| async move {
+        put(scheduler, 10, 3 * WAVE, 0).await;
+    });
+    let (burst, mut light) = (100..115, Vec::new());
+    for number in 0..400 {
+        let scheduler = rig.scheduler.clone();
+        light.push(tokio::spawn(put(scheduler, 20, WAVE / 10, number % 12)));
+        if !burst.contains(&number) {
+            sleep(10 * MILLI).await;
+        }
+    }
+    let mut last_to_wait = 0;
+    for (number, put) in light.into_iter().enumerate() {
+        if !put.await.unwrap().is_zero() {
+            last_to_wait = number;
+        }
+    }
+    assert!((110..150).contains(&last_to_wait), "{last_to_wait}");
+    assert!(flood.load(Relaxed) > 50, "the flood goes on");
+}
+
+#[tokio::test(start_paused = true)]
 async fn floods_share_by_their_real_cost_and_not_by_their_clients() {
     let mut rig = Rig::full();
     let many = rig.clients(300, 10, (500, 500));
@@ -301,7 +333,8 @@ async fn a_wave_goes_to_one_place_and_the_places_take_turns() {
         sleep(MILLI).await;
     };
     let requests = [1, 1, 1, 2, 3, 1, 2, 3].map(|place| request(WAVE / 2, place));
-    futures::future::join(request(2 * WAVE, 0), futures::future::join_all(requests)).await;
+    // The first request makes the flow a flood.
+    futures::future::join(request(8 * WAVE, 0), futures::future::join_all(requests)).await;
     assert_eq!(*served.lock(), [0, 1, 1, 2, 2, 3, 3, 1, 1]);
 }
 
