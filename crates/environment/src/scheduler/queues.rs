@@ -21,9 +21,9 @@
 //! for little.
 //!
 //! A flow with little under way does not queue. It uses a *reserve* beside the window. If a burst
-//! or a short stall makes a light client queue, each of its requests that ends lets the next one
-//! into the reserve. The window alone may never empty that queue: a single large put fills it, so
-//! the light client's turns can come more slowly than its new requests.
+//! or a short stall makes a light client queue, its small requests enter the reserve again once few
+//! are under way. The window alone may never empty that queue: a single large put fills it, so the
+//! light client's turns can come more slowly than its new requests.
 //!
 //! A window does not hold back requests that end at once, such as reads from memory. So each flood
 //! also gets an *allowance* for each tick, and *rests* when it has spent that. This applies only if
@@ -38,10 +38,13 @@
 //! A request causes no work while it crosses a network. So the window is widened by the cost that
 //! is *on the wire*: what ends in a period, times its least time on the network (Little's law).
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+mod queue;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::departures::{Departures, Queued};
+use self::queue::{Allowance, FLOOD_PERIODS, Member, Queue};
+use super::departures::Queued;
 use super::{Demand, Waiter};
 
 /// How often the flows are judged.
@@ -62,8 +65,6 @@ const WRITING_CORES: u64 = 8;
 /// With more waves than this, a flow that floods another router is no light client here. Otherwise
 /// an application would hold itself back there, and so keep that router's queue long for good.
 const PART_OF_FLOOD: u64 = 2;
-/// A flood still counts for this many periods after its end.
-const FLOOD_PERIODS: u64 = 3;
 /// A slow success counts for this many periods.
 const SLOW_PERIODS: u64 = 10;
 /// A flow is forgotten after this many periods without a request.
@@ -184,14 +185,6 @@ impl UnderWay {
     }
 }
 
-/// A request in a wave.
-struct Member<W> {
-    /// Its estimated cost.
-    cost: u64,
-    /// The task to wake.
-    waiter: W,
-}
-
 /// The next wave of a flow that waits. The order of the fields is the order of service.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct NextWave {
@@ -199,184 +192,6 @@ struct NextWave {
     start: u64,
     /// The flow that sends it.
     flow: Flow,
-}
-
-/// What each flood may have spent.
-#[derive(Default, Clone, Copy)]
-struct Allowance {
-    /// The sum for all ticks so far.
-    total: u64,
-    /// The part of the last tick. `None`: no limit.
-    last: Option<u64>,
-}
-
-/// The waiting requests of one flow, and what the flow has used.
-struct Queue<W> {
-    /// The requests for each place, in the order of arrival. The places take turns.
-    waiting: BTreeMap<u64, VecDeque<Queued<W>>>,
-    /// While clients are leaving, the other parts of the batches in the last waves. They go first.
-    begun: VecDeque<Queued<W>>,
-    /// The clients that have recently given up.
-    departures: Departures,
-    /// The next wave begins at the first place from this one on.
-    next_place: u64,
-    /// The number of requests in `waiting` and `begun`.
-    length: usize,
-    /// The estimated cost of its running requests, however old they are.
-    under_way: u64,
-    /// The moving average of the real cost of a request. `None` until one has ended.
-    usual: Option<u64>,
-    /// The virtual time at which its last wave ends.
-    served_until: u64,
-    /// What its waves have cost beyond the estimate. The next wave adds it to the virtual time.
-    debt: u64,
-    /// How much of [`Allowance::total`] it has used or let expire.
-    spent: u64,
-    /// The cost of this period's requests.
-    asked: u64,
-    /// The period of its last request.
-    used: u64,
-    /// The last period in which it asked for as much as a flood.
-    flooded: Option<u64>,
-    /// It is no light client up to this period.
-    suspect_until: u64,
-    /// Until this period, its old requests are known to succeed in the end.
-    slow_until: Option<u64>,
-}
-
-impl<W: Waiter> Queue<W> {
-    fn new(period: u64) -> Self {
-        Self {
-            waiting: BTreeMap::new(),
-            begun: VecDeque::new(),
-            departures: Departures::default(),
-            next_place: 0,
-            length: 0,
-            under_way: 0,
-            usual: None,
-            served_until: 0,
-            debt: 0,
-            spent: 0,
-            asked: 0,
-            used: period,
-            flooded: None,
-            suspect_until: period,
-            slow_until: None,
-        }
-    }
-
-    fn estimate(&self, cost: Cost) -> u64 {
-        match cost {
-            Cost::Known(cost) => cost,
-            Cost::Usual(first) => self.usual.unwrap_or(first),
-        }
-    }
-
-    fn is_flood(&self, period: u64) -> bool {
-        self.flooded.is_some_and(|at| period - at <= FLOOD_PERIODS)
-    }
-
-    fn is_light(&self, period: u64) -> bool {
-        period > self.suspect_until
-    }
-
-    /// Whether it has spent its allowance, and must wait for a later tick.
-    fn rests(&self, allowance: Allowance) -> bool {
-        allowance.last.is_some() && self.spent >= allowance.total
-    }
-
-    /// Whether more requests would only wait in data nodes until their clients leave. Old requests
-    /// are not [`UnderWay`], so the window does not prevent that.
-    fn is_backed_up(&self, room: u64, period: u64) -> bool {
-        let is_slow = self.slow_until.is_some_and(|until| period < until);
-        is_slow && self.under_way >= room && self.departures.are_recent(period)
-    }
-
-    /// Counts requests that begin.
-    fn begin(&mut self, cost: u64, allowance: Allowance, period: u64) {
-        self.under_way += cost;
-        if let Some(last) = allowance.last
-            && self.is_flood(period)
-        {
-            // It can save up for two ticks.
-            let expired = allowance.total.saturating_sub(2 * last);
-            self.spent = self.spent.max(expired) + cost;
-        }
-    }
-
-    /// Takes the requests of the next place, and of further ones while the wave is small.
-    fn take_wave(&mut self, size: u64, period: u64) -> Vec<Member<W>> {
-        let mut wave = Vec::new();
-        let mut total = 0;
-        while total < size
-            && let Some(part) = self.begun.pop_front()
-        {
-            total += self.add_to(&mut wave, part);
-        }
-        let first_new = wave.len();
-        while total <= size / 2 {
-            // After the highest place, the lowest one is next.
-            let places = self.waiting.range(self.next_place..).chain(&self.waiting);
-            let Some(place) = places.map(|(place, _)| *place).next() else {
-                break;
-            };
-            self.next_place = place.wrapping_add(1);
-            let mut requests = self.waiting.remove(&place).unwrap_or_default();
-            while total < size
-                && let Some(request) = self.departures.take_next(&mut requests, period)
-            {
-                total += self.add_to(&mut wave, request);
-            }
-            if !requests.is_empty() {
-                self.waiting.insert(place, requests);
-            }
-        }
-        if self.departures.are_recent(period) {
-            let new_members = wave[first_new..].iter();
-            let batches: BTreeSet<_> = new_members.filter_map(|it| it.waiter.batch()).collect();
-            self.gather(&batches);
-        }
-        wave
-    }
-
-    /// Adds a request to the wave, unless it has left. Returns the cost that it adds.
-    fn add_to(&mut self, wave: &mut Vec<Member<W>>, request: Queued<W>) -> u64 {
-        self.length -= 1;
-        if request.waiter.has_left() {
-            return 0;
-        }
-        let cost = self.estimate(request.cost);
-        request.waiter.begin();
-        wave.push(Member {
-            cost,
-            waiter: request.waiter,
-        });
-        cost
-    }
-
-    /// Lets these batches end before further ones begin. Otherwise their parts would pile up at the
-    /// busiest place. Also forgets requests that have left, which keeps the next search short.
-    fn gather(&mut self, batches: &BTreeSet<usize>) {
-        if batches.is_empty() {
-            return;
-        }
-        self.waiting.retain(|_, requests| {
-            for request in std::mem::take(requests) {
-                if request.waiter.has_left() {
-                    self.length -= 1;
-                } else if request
-                    .waiter
-                    .batch()
-                    .is_some_and(|it| batches.contains(&it))
-                {
-                    self.begun.push_back(request);
-                } else {
-                    requests.push_back(request);
-                }
-            }
-            !requests.is_empty()
-        });
-    }
 }
 
 /// See the [module](self).
@@ -495,12 +310,12 @@ impl<W: Waiter> Queues<W> {
             let start = queue.served_until.max(self.clock);
             self.order.insert(NextWave { start, flow });
         }
-        queue.length += 1;
-        queue.waiting.entry(place).or_default().push_back(Queued {
+        let request = Queued {
             cost,
             joined: period,
             waiter,
-        });
+        };
+        queue.push(place, request);
         period
     }
 
@@ -541,10 +356,7 @@ impl<W: Waiter> Queues<W> {
                 let start = queue.served_until;
                 self.order.insert(NextWave { start, flow });
             }
-            for Member { cost, waiter } in wave {
-                let ticket = self.begin(flow, cost, Way::Queue);
-                released.push(Released { waiter, ticket });
-            }
+            released.extend(self.begin_wave(flow, wave, Way::Queue));
         }
         released
     }
@@ -552,14 +364,17 @@ impl<W: Waiter> Queues<W> {
     /// If this flow is a light client, returns its waiting requests that may run in the reserve now.
     pub(super) fn release_into_reserve(&mut self, flow: Flow) -> Vec<Released<W>> {
         let mut released = Vec::new();
-        let (room, period) = (self.room(), self.period);
+        let room = self.room();
+        let period = self.period;
         // The other half stays free for flows that don't wait.
         while self.in_reserve.total() < RESERVE * self.wave / 2
             && let Some(queue) = self.flows.get_mut(&flow)
             && queue.length > 0
-            && queue.under_way + queue.usual.unwrap_or(0) <= self.wave
             && queue.is_light(period)
+            // A flood is judged only at the end of the period.
+            && queue.asked <= FLOOD * self.wave
             && !queue.is_backed_up(room, period)
+            && queue.all_cost_at_most(self.wave.saturating_sub(queue.under_way))
         {
             let next = queue.take_wave(1, period);
             queue.begin(next.iter().map(|it| it.cost).sum(), self.allowance, period);
@@ -567,12 +382,21 @@ impl<W: Waiter> Queues<W> {
                 self.order.retain(|it| it.flow != flow);
                 self.resting.retain(|it| it.flow != flow);
             }
-            for Member { cost, waiter } in next {
-                let ticket = self.begin(flow, cost, Way::Reserve);
-                released.push(Released { waiter, ticket });
-            }
+            released.extend(self.begin_wave(flow, next, Way::Reserve));
         }
         released
+    }
+
+    fn begin_wave(
+        &mut self,
+        flow: Flow,
+        wave: Vec<Member<W>>,
+        way: Way,
+    ) -> impl Iterator<Item = Released<W>> {
+        wave.into_iter().map(move |Member { cost, waiter }| {
+            let ticket = self.begin(flow, cost, way);
+            Released { waiter, ticket }
+        })
     }
 
     /// Counts a request in the window or the reserve.

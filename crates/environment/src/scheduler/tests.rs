@@ -3,6 +3,7 @@
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use super::queues::Queues;
 use super::*;
 
 mod overload;
@@ -138,7 +139,8 @@ async fn a_light_client_stops_queueing_soon_after_a_burst_beside_large_puts() {
     let flood = rig.repeat(8, |scheduler| async move {
         put(scheduler, 10, 3 * WAVE, 0).await;
     });
-    let (burst, mut light) = (100..115, Vec::new());
+    let burst = 100..115;
+    let mut light = Vec::new();
     for number in 0..400 {
         let scheduler = rig.scheduler.clone();
         light.push(tokio::spawn(put(scheduler, 20, WAVE / 10, number % 12)));
@@ -154,6 +156,35 @@ async fn a_light_client_stops_queueing_soon_after_a_burst_beside_large_puts() {
     }
     assert!((110..150).contains(&last_to_wait), "{last_to_wait}");
     assert!(flood.load(Relaxed) > 50, "the flood goes on");
+}
+
+#[test]
+fn neither_a_large_request_nor_a_beginning_flood_leaves_its_queue_for_the_reserve() {
+    struct Patient;
+    impl Waiter for Patient {
+        fn has_left(&self) -> bool {
+            false
+        }
+    }
+    let small = WAVE / 10;
+    for (count, cost, expected) in [(12, small, 3), (1, 4 * WAVE, 0), (100, small, 0)] {
+        let mut queues = Queues::new(WAVE, WAVE, WAVE);
+        let first = queues.pass(flow(20), Cost::Known(small)).unwrap();
+        queues.end_period(Demand::NONE);
+        let _fills_the_window = queues.pass(flow(10), Cost::Known(3 * WAVE)).unwrap();
+        let mut running = vec![first];
+        for _ in 0..count {
+            match queues.pass(flow(20), Cost::Known(cost)) {
+                Some(ticket) => running.push(ticket),
+                None => _ = queues.join(flow(20), Cost::Known(cost), 0, Patient),
+            }
+        }
+        for ticket in &running {
+            queues.finish(ticket);
+        }
+        let released = queues.release_into_reserve(flow(20));
+        assert_eq!(released.len(), expected, "{count} that cost {cost}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
