@@ -201,9 +201,11 @@ impl Shared {
 
     #[expect(clippy::unnecessary_wraps, reason = "as all threads of the store")]
     pub(super) fn run_filter(self: &Arc<Self>) -> Result<(), StoreError> {
-        let (mut seen_lists, mut looked_at) = (None, Instant::now());
+        let mut seen_lists = None;
+        let mut looked_at = Instant::now();
         while self.wait_until(|it| Some(it.lists) != seen_lists || looked_at.elapsed() > RETRY) {
-            (seen_lists, looked_at) = (Some(self.writer.lock().lists), Instant::now());
+            seen_lists = Some(self.writer.lock().lists);
+            looked_at = Instant::now();
             while self.fill_filter() {}
         }
         Ok(())
@@ -239,7 +241,8 @@ impl Shared {
     /// Begins a filter if there is none, and if one is worth reading all tables.
     fn unfiltered_table(&self) -> Option<Arc<Table>> {
         let tree = Arc::clone(&self.views.version().tree);
-        let (runs, most_keys) = (tree.first_level(), self.most_filtered_keys());
+        let runs = tree.first_level();
+        let most_keys = self.most_filtered_keys();
         // A filter that begins almost full would end with the next flush.
         let is_worth = runs.len() > LEAST_DUE_RUNS
             && runs.iter().map(keys_of).sum::<u64>() < most_keys / 4 * 3;

@@ -147,7 +147,8 @@ impl Shared {
             keep_free_bytes: None,
         };
         let mut output = Output::new(self, settings);
-        let (mut plain_bytes, mut hashes) = (0, Vec::new());
+        let mut plain_bytes = 0;
+        let mut hashes = Vec::new();
         for entry in sealed.memtable.newest() {
             output.pace()?;
             if !drops.hides(&entry.key, entry.seqno) {

@@ -71,7 +71,8 @@ fn flushes_and_merges_keep_the_filter_without_reading_for_it() {
 
     shared.install_merge(merged.unwrap()).unwrap();
     assert_eq!(counts(), [Some(0), Some(KEYS_PER_RUN)]);
-    let (rewrite, pace) = (Merge::rewrite(1, 0), MergePace::default());
+    let rewrite = Merge::rewrite(1, 0);
+    let pace = MergePace::default();
     shared.merge(Some(rewrite), u64::MAX, &pace).unwrap();
     assert_eq!(passing(&store, 6), Some(KEYS_PER_RUN));
     assert!(!shared.fill_filter());
@@ -81,7 +82,8 @@ fn flushes_and_merges_keep_the_filter_without_reading_for_it() {
 fn keys_beyond_the_budget_end_the_filter() {
     let dir = quick_dir();
     let store = LsmStore::stepped(dir.path(), &stepped()).unwrap();
-    let (shared, fitting) = (&store.shared, 10);
+    let shared = &store.shared;
+    let fitting = 10;
     assert_eq!(shared.most_filtered_keys() as usize / KEYS_PER_RUN, fitting);
     add_runs(&store, 0..6);
     while shared.fill_filter() {}
@@ -110,7 +112,8 @@ fn build_beside_a_rewrite_and_a_bad_block() {
     assert!(shared.fill_filter());
     assert_found();
 
-    let (rewrite, pace) = (Merge::rewrite(3, 0), MergePace::default());
+    let rewrite = Merge::rewrite(3, 0);
+    let pace = MergePace::default();
     shared.merge(Some(rewrite), u64::MAX, &pace).unwrap();
     for _ in 1..5 {
         shared.fill_filter();
