@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use items::limits::{MAX_DEPTH, MAX_NAME_BYTES};
-use items::{Attributes, EncodedItem, Field, InvalidNumber, Number, UpdateError, Value};
+use items::{Attributes, EncodedItem, Field, InvalidNumber, Number, Value};
 
 use crate::Error;
 use crate::error::{MAX_QUOTED_BYTES, shortened};
@@ -46,7 +46,7 @@ fn only_text<'j>(json: &'j Json<'_>, kind: &str) -> Option<&'j str> {
 /// The recursion ends at [`MAX_DEPTH`].
 fn parse_value(json: &Json<'_>, depth: usize) -> Result<Value, Error> {
     if depth > MAX_DEPTH {
-        return Err(Error::update_failed(UpdateError::TooDeep));
+        return Err(Error::too_deep());
     }
     let members = match json {
         Json::Null => &[],

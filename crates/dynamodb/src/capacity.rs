@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use model::TableName;
 use serde::Serialize;
 
+use crate::constraints::Member;
 use crate::json::Json;
 use crate::units::TRANSACTION;
 use crate::{Error, member};
@@ -79,10 +80,24 @@ impl<'a> ConsumedCapacity<'a> {
 }
 
 impl Detail {
+    pub(crate) const MEMBER: &str = "ReturnConsumedCapacity";
+    pub(crate) const CHOICES: [&str; 3] = ["INDEXES", "TOTAL", "NONE"];
+
+    /// The same as [`parse`](Self::parse), but its error repeats the value.
+    pub(crate) fn parse_of_read(request: &Json<'_>) -> Result<Self, Error> {
+        Self::parse(request).map_err(|error| {
+            crate::echo::choice(
+                &Member::request(request),
+                Self::MEMBER,
+                &Self::CHOICES,
+                error,
+            )
+        })
+    }
+
     pub(crate) fn parse(request: &Json<'_>) -> Result<Self, Error> {
-        let choices = ["INDEXES", "TOTAL", "NONE"];
         Ok(
-            match member::choice(request, "ReturnConsumedCapacity", &choices)? {
+            match member::choice(request, Self::MEMBER, &Self::CHOICES)? {
                 Some("TOTAL") => Self::Total,
                 Some("INDEXES") => Self::Indexes,
                 _ => Self::None,

@@ -24,6 +24,13 @@ impl<'a> Member<'a> {
         Self { json, path }
     }
 
+    /// An entry of the map that is this member of a request.
+    pub(crate) fn entry(map: &str, key: &str, json: &'a Json<'a>) -> Self {
+        let map = Self::request(json).path_of(map);
+        let path = format!("{map}.{}.member", shortened(key, MAX_QUOTED_BYTES));
+        Self { json, path }
+    }
+
     /// The member of this object, unless it is absent or `null`.
     pub(crate) fn get(&self, name: &str) -> Result<Option<Self>, Error> {
         self.json.as_object()?;

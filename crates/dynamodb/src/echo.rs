@@ -1,5 +1,5 @@
-//! The form in which batches and transactions report a broken constraint. Writes of one item use
-//! it for a few constraints.
+//! The form in which batches and transactions report a broken constraint. Reads use it for their
+//! choices, and writes of one item for a few constraints.
 //!
 //! They read their members like operations on single items (see [`member`]). But
 //! DynamoDB's message repeats the value and its path, as for tables. Paths cost time, so only a
@@ -7,6 +7,7 @@
 
 use model::limits;
 
+use crate::capacity::Detail;
 use crate::constraints::{Constraints, Member, outside};
 use crate::json::Json;
 use crate::{Error, Exception, member};
@@ -47,6 +48,18 @@ pub(crate) fn choices(request: &Json<'_>, error: Error) -> Error {
         return constraints.check().err().unwrap_or(error);
     }
     error
+}
+
+/// The error of a read for this choice among the members of `object`, in DynamoDB's form.
+pub(crate) fn choice(
+    object: &Member<'_>,
+    name: &str,
+    choices: &[&'static str],
+    error: Error,
+) -> Error {
+    let mut constraints = Constraints::default();
+    let checked = constraints.choice(object, name, choices);
+    checked.and(constraints.check()).err().unwrap_or(error)
 }
 
 /// The error of a batch, in DynamoDB's form.
@@ -91,11 +104,7 @@ fn reworded(
 
 /// Checks the members that ask for more in the response.
 fn returned(request: &Member<'_>, constraints: &mut Constraints) -> Result<(), Error> {
-    constraints.choice(
-        request,
-        "ReturnConsumedCapacity",
-        &["INDEXES", "TOTAL", "NONE"],
-    )?;
+    constraints.choice(request, Detail::MEMBER, &Detail::CHOICES)?;
     constraints.choice(request, "ReturnItemCollectionMetrics", &["SIZE", "NONE"])?;
     Ok(())
 }
@@ -136,7 +145,26 @@ fn actions(
 mod tests {
     use super::*;
     use crate::batch::{BatchGetItem, BatchWriteItem};
+    use crate::page::ReadPage;
+    use crate::read::GetItem;
     use crate::transaction::{TransactGetItems, TransactWriteItems};
+    use crate::write::WriteItem;
+
+    #[test]
+    fn reads_repeat_a_bad_choice_and_writes_of_one_item_do_not() {
+        let request = r#"{"TableName":"abc","Key":{},"ReturnConsumedCapacity":"ALL"}"#;
+        let request = Json::parse(request.as_bytes()).unwrap();
+        let repeated = "Value 'ALL' at 'returnConsumedCapacity' failed";
+        let plain = "Value at 'ReturnConsumedCapacity' failed";
+        for (error, expected) in [
+            (GetItem::parse(&request).unwrap_err(), repeated),
+            (ReadPage::query(&request).unwrap_err(), repeated),
+            (ReadPage::scan(&request).unwrap_err(), repeated),
+            (WriteItem::delete(&request).unwrap_err(), plain),
+        ] {
+            assert!(error.message.contains(expected), "{error}");
+        }
+    }
 
     #[test]
     fn batches_and_transactions_repeat_the_value_and_its_path() {

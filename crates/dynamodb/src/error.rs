@@ -212,6 +212,14 @@ impl Error {
         Self::new(Exception::ConditionalCheckFailed { item }, CONDITION_FAILED)
     }
 
+    /// A value in a request has too many levels.
+    pub(crate) fn too_deep() -> Self {
+        Self::validation(format!(
+            "{}: Attributes in the item have nested levels beyond supported limit",
+            UpdateError::TooDeep
+        ))
+    }
+
     /// An update can't be applied to the item.
     pub fn update_failed(error: UpdateError) -> Self {
         let exception = match error {

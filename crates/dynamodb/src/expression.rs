@@ -179,14 +179,17 @@ fn entries<'a, 'b>(
     }
     for (key, _) in entries {
         let invalid = if key.len() > MAX_SUBSTITUTE_BYTES {
-            "The expression attribute map contains a key that is too long"
+            let size = key.len();
+            format!(
+                "The expression attribute map contains a key that is too long; size of key: {size}"
+            )
         } else if !key.starts_with(sign) || !token::is_substitute(key) {
-            "Syntax error"
+            format!("Syntax error; key: \"{key}\"")
         } else {
             continue;
         };
         return Err(Error::validation(format!(
-            "{member} contains invalid key: {invalid}; key: \"{key}\""
+            "{member} contains invalid key: {invalid}"
         )));
     }
     Ok(entries)

@@ -264,7 +264,7 @@ impl NewJob {
             "DeletionProtectionEnabled",
         ];
         refuse_members(parameters, &foreign)?;
-        let table = CreateTable::parse(parameters, 0)?;
+        let table = imported_table(parameters, 0, is_local)?;
         Ok(Self {
             bucket,
             prefix,
@@ -396,9 +396,22 @@ pub fn table_not_found(new: &NewJob) -> Error {
 }
 
 /// The table that an import creates.
-pub fn new_table(job: &Job) -> Result<CreateTable, Error> {
+pub fn new_table(job: &Job, is_local: bool) -> Result<CreateTable, Error> {
     let request = Json::parse(job.request.as_bytes())?;
-    CreateTable::parse(member::required(&request, PARAMETERS)?, job.id.millis)
+    let parameters = member::required(&request, PARAMETERS)?;
+    imported_table(parameters, job.id.millis, is_local)
+}
+
+fn imported_table(
+    parameters: &Json<'_>,
+    now_millis: u64,
+    is_local: bool,
+) -> Result<CreateTable, Error> {
+    let mut table = CreateTable::parse(parameters, now_millis)?;
+    if is_local && let Some(wanted) = parameters.get("SSESpecification") {
+        crate::table::encryption::apply_to_new(wanted, &mut table.settings)?;
+    }
+    Ok(table)
 }
 
 /// Checks an item of an import as a put does. The error quotes none of its values.

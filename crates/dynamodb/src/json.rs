@@ -145,7 +145,7 @@ fn unreadable(error: &serde_json::Error) -> Error {
     let reason = error.to_string();
     // serde_json has no other way to tell this error from the others.
     if reason.starts_with("recursion limit exceeded") {
-        return Error::update_failed(items::UpdateError::TooDeep);
+        return Error::too_deep();
     }
     // Both of its errors for half a surrogate pair have these words.
     let advice = if reason.contains("hex escape") {
@@ -359,7 +359,7 @@ mod tests {
     #[test]
     fn a_body_that_is_refused_gets_a_reason() {
         let deep = format!("{}1{}", r#"{"a":"#.repeat(200), "}".repeat(200));
-        let too_deep = Error::update_failed(items::UpdateError::TooDeep);
+        let too_deep = Error::too_deep();
         assert_eq!(Json::parse(deep.as_bytes()), Err(too_deep));
         let error = Json::parse(b"{").unwrap_err();
         assert_eq!(error.exception, Exception::MalformedJson);

@@ -75,7 +75,7 @@ pub(crate) fn condition(request: &Json<'_>) -> Result<Option<Program>, Error> {
 pub(crate) fn filter(request: &Json<'_>, member: &str) -> Result<Option<Program>, Error> {
     let mut comparisons = Vec::new();
     for (name, condition) in entries(request, member)? {
-        comparisons.push(Comparison::from_condition(name, condition)?);
+        comparisons.push(Comparison::from_condition(member, name, condition)?);
     }
     combine(request, &comparisons)
 }
@@ -87,7 +87,8 @@ pub(crate) fn key_condition(request: &Json<'_>) -> Result<Option<KeyCondition>, 
     }
     let mut tests = Vec::new();
     for (name, condition) in entries(request, "KeyConditions")? {
-        tests.push(Comparison::from_condition(name, condition)?.into_key_test()?);
+        let comparison = Comparison::from_condition("KeyConditions", name, condition)?;
+        tests.push(comparison.into_key_test()?);
     }
     KeyCondition::new(tests).map(Some)
 }

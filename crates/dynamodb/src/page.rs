@@ -63,7 +63,7 @@ impl ReadPage {
     pub fn query(request: &Json<'_>) -> Result<Self, Error> {
         let table = table_name::parse(request)?;
         // DynamoDB reports this member before `Select`.
-        Detail::parse(request)?;
+        Detail::parse_of_read(request)?;
         legacy::refuse_mixed(request)?;
         let mut substitutions = Substitutions::parse(request)?;
         let condition = match member::text(request, "KeyConditionExpression")? {
@@ -146,7 +146,7 @@ impl ReadPage {
                 .map(index_name)
                 .transpose()?,
             wants_all: member::text(request, "Select")? == Some("ALL_ATTRIBUTES"),
-            capacity: Detail::parse(request)?,
+            capacity: Detail::parse_of_read(request)?,
         })
     }
 

@@ -30,7 +30,7 @@ impl GetItem {
         Ok(Self {
             consistency: member::consistency(request)?,
             projection: read.projection.or(legacy::projection(request)?),
-            capacity: Detail::parse(request)?,
+            capacity: Detail::parse_of_read(request)?,
             ..read
         })
     }

@@ -149,6 +149,7 @@ impl ReplaceItem {
                 condition: Program::default(),
                 image: Image::None,
                 return_failed: false,
+                is_legacy_update: false,
                 wanted: Wanted::default(),
             },
             get: GetItem {

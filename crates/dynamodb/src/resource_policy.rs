@@ -218,7 +218,10 @@ impl ChangePolicy {
         match (self.expected_id.as_deref(), id) {
             (None, _) => Ok(()),
             (Some(NO_POLICY), None) if self.is_put() => Ok(()),
-            (Some(_), None) => Err(not_found(&self.arn)),
+            (Some(expected), None) => Err(not_found(&format!(
+                "Requested update for policy with revision id {expected}, but table {table} has no \
+                 associated policy."
+            ))),
             (Some(expected), Some(id)) if expected == id => Ok(()),
             (Some(NO_POLICY), Some(id)) => Err(not_found(&format!(
                 "Requested policy update expecting none to be present for table {table}, but a \

@@ -13,7 +13,7 @@ use crate::{Error, Exception, Region};
 
 mod create;
 mod description;
-mod encryption;
+pub(crate) mod encryption;
 pub mod global;
 mod indexes;
 pub mod inherit;

@@ -23,6 +23,8 @@ pub struct WriteItem {
     pub(crate) image: Image,
     /// Whether the error for a failed condition contains the item.
     pub(crate) return_failed: bool,
+    /// Whether the update comes from `AttributeUpdates`.
+    pub(crate) is_legacy_update: bool,
     /// What the response says about the cost.
     pub wanted: Wanted,
 }
@@ -73,8 +75,17 @@ impl WriteItem {
             && let Some(updates) = legacy::update(request)?
         {
             *update = updates;
+            write.is_legacy_update = true;
         }
         Ok(write)
+    }
+
+    /// Rewords a shard's refusal that would blame an expression which the request does not have.
+    pub fn explain(&self, error: Error) -> Error {
+        if self.is_legacy_update && error == Error::update_failed(UpdateError::WrongType) {
+            return Error::validation("Type mismatch for attribute to update");
+        }
+        error
     }
 
     /// An action of a transaction.
@@ -121,6 +132,7 @@ impl WriteItem {
             condition: Program::default(),
             image: Image::None,
             return_failed: false,
+            is_legacy_update: false,
             wanted: Wanted::default(),
         })
     }

@@ -191,7 +191,8 @@ fn a_value_has_at_most_31_containers_around_a_scalar() {
             value(&format!(r#"{open}{{"S":"a"}}{close}"#))
         };
         assert!(nested(31).is_ok());
-        let message = "Nesting Levels have exceeded supported limits";
+        let message = "Nesting Levels have exceeded supported limits: Attributes in the item have \
+                       nested levels beyond supported limit";
         assert_eq!(nested(32), Err(Error::validation(message)));
     }
 }

@@ -381,6 +381,8 @@ fn substitutions_with_an_invalid_form() {
         let error = names(&format!(r#"{{"{wrong}": "a"}}"#)).unwrap_err();
         assert_eq!(error, format!("ExpressionAttributeNames {}", key(wrong)));
     }
+    let error = names(&format!(r##"{{"#{}": "a"}}"##, "k".repeat(300))).unwrap_err();
+    assert!(error.ends_with("too long; size of key: 301"), "{error}");
     for wrong in ["a", ":", "#a", ":a b"] {
         let error = values(&format!(r#"{{"{wrong}": {{"S": "a"}}}}"#)).unwrap_err();
         assert_eq!(error, format!("ExpressionAttributeValues {}", key(wrong)));

@@ -109,7 +109,7 @@ fn what_is_not_supported_is_named() {
 
 #[test]
 fn items_are_checked_like_puts_and_errors_have_no_values() {
-    let new = new_table(&import(1)).unwrap();
+    let new = new_table(&import(1), false).unwrap();
     let table = Table {
         settings: new.settings,
         features: new.features,
@@ -249,5 +249,17 @@ fn a_kms_key_implies_its_algorithm_and_fits_no_other() {
     ] {
         let more = json!({"S3SseAlgorithm": algorithm, "S3SseKmsKeyId": key});
         assert_eq!(parse(Kind::Export, &more).map(|it| it.encryption), expected);
+    }
+}
+
+#[test]
+fn only_local_describes_an_imported_table_as_encrypted() {
+    let mut job = import(1);
+    let mut request: Value = job.request.parse().unwrap();
+    request[PARAMETERS]["SSESpecification"] = json!({"Enabled": true});
+    job.request = request.to_string();
+    for (is_local, status) in [(true, "ENABLED"), (false, "DISABLED")] {
+        let described = crate::table::stored(&new_table(&job, is_local).unwrap().settings);
+        assert_eq!(described["SSEDescription"]["Status"], status);
     }
 }

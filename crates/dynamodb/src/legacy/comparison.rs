@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use items::program::{Op, Path};
 use items::{Encoded, Kind, Value};
 
+use crate::constraints::Member;
 use crate::expression::KeyTest;
 use crate::json::Json;
 use crate::{Error, attribute, member};
@@ -34,9 +35,17 @@ pub(super) struct Comparison<'a> {
 }
 
 impl<'a> Comparison<'a> {
-    /// An entry of a filter or of `KeyConditions`.
-    pub(super) fn from_condition(attribute: &'a str, entry: &Json<'_>) -> Result<Self, Error> {
-        let operator = member::choice(entry, "ComparisonOperator", &OPERATORS)?;
+    /// An entry of a filter or of `KeyConditions`. `map` is the name of that member.
+    pub(super) fn from_condition(
+        map: &str,
+        attribute: &'a str,
+        entry: &Json<'_>,
+    ) -> Result<Self, Error> {
+        let operator =
+            member::choice(entry, "ComparisonOperator", &OPERATORS).map_err(|error| {
+                let entry = Member::entry(map, attribute, entry);
+                crate::echo::choice(&entry, "ComparisonOperator", &OPERATORS, error)
+            })?;
         let operator = operator
             .ok_or_else(|| Error::constraint("ComparisonOperator", "Member must not be null"))?;
         Self::new(attribute, operator, values(entry)?.unwrap_or_default())

@@ -108,7 +108,8 @@ fn comparisons_with_the_wrong_number_or_types_of_values() {
         (
             "like",
             one,
-            "1 validation error detected: Value at 'ComparisonOperator' failed to satisfy \
+            "1 validation error detected: Value 'like' at \
+             'queryFilter.a.member.comparisonOperator' failed to satisfy \
              constraint: Member must satisfy enum value set: [IN, NULL, BETWEEN, LT, NOT_CONTAINS, \
              EQ, GT, NOT_NULL, NE, LE, BEGINS_WITH, GE, CONTAINS]"
                 .to_owned(),

@@ -68,6 +68,7 @@ impl Statement {
             condition: Program::default(),
             image: Image::None,
             return_failed: false,
+            is_legacy_update: false,
             wanted: Wanted::default(),
         };
         if let Form::Insert(item) = &self.form {

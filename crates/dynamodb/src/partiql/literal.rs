@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use items::limits::MAX_DEPTH;
 use items::{Attributes, EncodedItem, UpdateError, Value};
 
-use super::parser::{Parser, unescape, unexpected_term};
+use super::parser::{Parser, is_keyword, unescape, unexpected_term};
 use super::token::Token;
 use crate::json::Json;
 use crate::{Error, attribute};
@@ -20,7 +20,12 @@ impl Parser<'_> {
 
     /// The item of an `INSERT`.
     pub(super) fn item(&mut self) -> Result<EncodedItem, Error> {
-        let Value::M(attributes) = self.literal()? else {
+        let item = if self.eat("{") {
+            self.map(Self::attribute_of_item)?
+        } else {
+            self.literal()?
+        };
+        let Value::M(attributes) = item else {
             self.refuse("Unsupported operation: Inserting a value that is not a map");
             return Ok(EncodedItem::default());
         };
@@ -28,6 +33,21 @@ impl Parser<'_> {
             self.check_depth(value);
         }
         Ok(EncodedItem::encode(&attributes))
+    }
+
+    /// A word here is mostly a string that lacks its quotes.
+    fn attribute_of_item(&mut self) -> Result<Value, Error> {
+        match self.peek() {
+            Token::Word(word) if !is_keyword(word) => {
+                self.advance();
+                let place = self.place_of(word);
+                self.refuse(format!(
+                    "Unsupported data type: {word} under key root at {place}"
+                ));
+                Ok(Value::Null)
+            }
+            _ => self.literal(),
+        }
     }
 
     fn check_depth(&mut self, value: &Value) {
@@ -49,7 +69,7 @@ impl Parser<'_> {
             Token::Word(word) if word.eq_ignore_ascii_case("FALSE") => Value::Bool(false),
             Token::Word(word) if word.eq_ignore_ascii_case("NULL") => Value::Null,
             Token::Symbol("[") => Value::L(self.list_until("]", Self::literal)?),
-            Token::Symbol("{") => self.map()?,
+            Token::Symbol("{") => self.map(Self::literal)?,
             Token::Symbol("<<") => {
                 let members = self.list_until(">>", Self::literal)?;
                 self.check(set(members)).unwrap_or(Value::Null)
@@ -63,7 +83,7 @@ impl Parser<'_> {
         self.check(number).map_or(Value::Null, Value::N)
     }
 
-    fn map(&mut self) -> Result<Value, Error> {
+    fn map(&mut self, value: fn(&mut Self) -> Result<Value, Error>) -> Result<Value, Error> {
         let mut map = Attributes::new();
         self.list_until("}", |parser| {
             let Token::Text(name) = parser.advance() else {
@@ -71,7 +91,7 @@ impl Parser<'_> {
             };
             parser.check(attribute::check_name(name));
             parser.expect(":")?;
-            if map.insert(unescape(name), parser.literal()?).is_some() {
+            if map.insert(unescape(name), value(parser)?).is_some() {
                 parser.refuse(format!("Duplicate name in a map: {name}"));
             }
             Ok(())

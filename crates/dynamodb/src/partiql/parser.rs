@@ -298,6 +298,15 @@ impl<'a> Parser<'a> {
         }
     }
 
+    /// The line, the column and the length of a word of the statement, with colons between them.
+    pub(super) fn place_of(&self, word: &str) -> String {
+        let start = word.as_ptr().addr() - self.text.as_ptr().addr();
+        let before = &self.text[..start];
+        let line = before.matches('\n').count() + 1;
+        let column = before.chars().rev().take_while(|it| *it != '\n').count() + 1;
+        format!("{line}:{column}:{}", word.len())
+    }
+
     /// Remembers that the statement breaks a rule.
     pub(super) fn refuse(&mut self, message: impl Into<String>) {
         self.check::<()>(Err(Error::validation(message)));

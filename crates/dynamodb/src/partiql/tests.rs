@@ -342,6 +342,10 @@ fn statements_that_break_a_rule_are_refused() {
         ("UPDATE abc SET m.x = 1 REMOVE m", "paths overlap"),
         (deep.as_str(), "Nesting Levels"),
         (
+            "INSERT INTO abc VALUE {'p': 'a',\n'é': crimson, 'x': true}",
+            "Unsupported data type: crimson under key root at 2:6:7",
+        ),
+        (
             "UPDATE abc SET c = 'x' WHERE p = 'a' AND c = 'b'",
             "part of the key",
         ),

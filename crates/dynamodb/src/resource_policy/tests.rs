@@ -105,9 +105,11 @@ fn an_expected_revision_must_be_the_present_one() {
                  target table people has revision id 5.";
     let present = "Requested policy update expecting none to be present for table people, but a \
                    policy exists with revision id 5.";
+    let absent = "Requested update for policy with revision id 4, but table people has no \
+                  associated policy.";
     for (request, refusal) in [
-        (put("4"), Some(ARN)),
-        (json!({EXPECTED: "4"}), Some(ARN)),
+        (put("4"), Some(absent)),
+        (json!({EXPECTED: "4"}), Some(absent)),
         (put(NO_POLICY), None),
         (put(NO_POLICY), Some(present)),
         (put("4"), Some(wrong)),

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::replicas;
 use super::settings::{merge, stored};
 use crate::constraints::{Constraints, Member};
+use crate::json::Json;
 use crate::{Error, Region};
 
 pub(super) const DESCRIPTION: &str = "SSEDescription";
@@ -68,6 +69,15 @@ impl Encryption {
         replicas::set_key(&mut stored, &self.region, key);
         settings.description = stored.to_string();
     }
+}
+
+/// Gives a new table without replicas the encryption that this `SSESpecification` asks for.
+pub(crate) fn apply_to_new(wanted: &Json<'_>, settings: &mut TableSettings) -> Result<(), Error> {
+    let request = Json::Object(vec![("SSESpecification".into(), wanted.clone())]);
+    if let Some(encryption) = Encryption::parse(&Member::request(&request), Region::default())? {
+        encryption.apply(settings);
+    }
+    Ok(())
 }
 
 pub(super) fn key<'a>(

@@ -329,13 +329,15 @@ impl IndexUpdate {
         let position = features.global.iter().position(|it| it.index.name == *name);
         let is_vector = position.is_some_and(|at| features.global[at].index.vector.is_some());
         match (self, position) {
-            (Self::Create(_), Some(_)) => Err(already_exists()),
-            (Self::Create(_), None) if is_full(features) => {
+            (Self::Create(_), _) if features.indexes().any(|it| it.name == *name) => {
+                Err(already_exists())
+            }
+            (Self::Create(_), _) if is_full(features) => {
                 let message = "Subscriber limit exceeded: Number of global secondary indexes \
                                exceeds per-table limit of 20";
                 Err(Error::new(Exception::LimitExceeded, message))
             }
-            (Self::Create(index), None) => index.add_global(definitions, settings, features),
+            (Self::Create(index), _) => index.add_global(definitions, settings, features),
             (Self::Update(_, throughputs), Some(_)) if !is_vector => {
                 let mut changed = throughputs.clone();
                 note_change(&stored(settings)[STORED][name], &mut changed, now_millis);

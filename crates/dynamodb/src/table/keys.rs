@@ -105,7 +105,7 @@ impl Definitions {
         match all(schema, features).into_iter().find(is_redefined) {
             None => Ok(()),
             Some(KeyAttribute { name, .. }) => Err(Error::invalid_value(&format!(
-                "Attribute {name} is already a key attribute of another type"
+                "Attributes cannot be redefined. {name} is already a key attribute of another type"
             ))),
         }
     }
@@ -208,7 +208,9 @@ impl KeyElements {
         let problem = if hashes == 0 {
             "Invalid KeySchema: The first KeySchemaElement is not a HASH key type"
         } else if keys[hashes..].iter().any(|(_, role)| *role == "HASH") {
-            "Invalid KeySchema: All HASH key attributes must precede the RANGE key attributes"
+            return Err(Error::invalid_value(
+                "All HASH key attributes must precede RANGE key attributes in the KeySchema",
+            ));
         } else if hashes > MOST || keys.len() - hashes > MOST {
             "Invalid KeySchema: An index has at most 4 HASH and 4 RANGE key attributes"
         } else if keys.iter().enumerate().any(is_twice) {

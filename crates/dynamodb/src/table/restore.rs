@@ -199,6 +199,23 @@ impl<'a> Restore<'a> {
         Ok((settings, features))
     }
 
+    /// Only for `local`, after [`apply`](Self::apply): describes the encryption that the override
+    /// asks for, or else that of the source.
+    pub fn describe_encryption(
+        &self,
+        source: &Table,
+        settings: &mut TableSettings,
+    ) -> Result<(), Error> {
+        if let Some(wanted) = self.request.get("SSESpecificationOverride") {
+            return encryption::apply_to_new(wanted, settings);
+        }
+        let mut described = stored(settings);
+        let of_source = &stored(&source.settings)[encryption::DESCRIPTION];
+        merge(&mut described, &json!({encryption::DESCRIPTION: of_source}));
+        settings.description = described.to_string();
+        Ok(())
+    }
+
     /// The overrides follow the rules of the members of `CreateTable` without the suffix.
     fn override_billing(&self, settings: &mut TableSettings) -> Result<(), Error> {
         let mut described = stored(settings);

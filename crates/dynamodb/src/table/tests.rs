@@ -716,7 +716,7 @@ fn with_indexes(member: &str, indexes: &[Value]) -> Result<CreateTable, String> 
 }
 
 #[test]
-fn a_local_index_can_not_be_deleted() {
+fn a_local_index_can_not_be_deleted_or_created_again() {
     let local = index("local", &[("id", "HASH"), ("x", "RANGE")], 0);
     let new = with_indexes("LocalSecondaryIndexes", &[local]).unwrap();
     let mut table = Table {
@@ -727,6 +727,13 @@ fn a_local_index_can_not_be_deleted() {
     let request = json!({"TableName": "people", "GlobalSecondaryIndexUpdates": delete});
     let error = update(&request).unwrap().apply(&mut table, 1).unwrap_err();
     assert_eq!(error.exception, Exception::Validation, "{error}");
+    let request = json!({
+        "TableName": "people",
+        "AttributeDefinitions": [{"AttributeName": "x", "AttributeType": "S"}],
+        "GlobalSecondaryIndexUpdates": [{"Create": index("local", &[("x", "HASH")], 0)}],
+    });
+    let error = update(&request).unwrap().apply(&mut table, 1).unwrap_err();
+    assert!(error.message.ends_with("already exists"), "{error}");
 }
 
 #[test]
@@ -809,6 +816,15 @@ fn an_index_that_does_not_fit_its_table_is_refused() {
             "not a HASH key type",
         ),
         (global, vec![index("abc", &[], 0)], "not a HASH key type"),
+        (
+            global,
+            vec![index(
+                "abc",
+                &[("x", "HASH"), ("y", "RANGE"), ("z", "HASH")],
+                0,
+            )],
+            "were invalid: All HASH key attributes must precede RANGE key attributes in the",
+        ),
     ] {
         let error = with_indexes(member, &indexes).unwrap_err();
         assert!(error.contains(problem), "{error}");

@@ -202,7 +202,7 @@ impl VectorIndexUpdate {
         features: &mut Features,
     ) -> Result<(), Error> {
         match self {
-            Self::Create(new) if features.global.iter().any(|it| it.index.name == new.name) => {
+            Self::Create(new) if features.indexes().any(|it| it.name == new.name) => {
                 Err(indexes::already_exists())
             }
             Self::Create(_) if vectors(features).count() >= MAX_VECTOR_INDEXES => {

@@ -47,7 +47,7 @@ impl Resource {
     /// The error if its table does not exist.
     pub fn not_found(&self, region: Region<'_>) -> Error {
         if let Some(stream) = &self.stream {
-            return stream.not_found();
+            return stream_not_found(stream);
         }
         let arn = arn_in(&self.table, region);
         // DynamoDB's spelling.
@@ -60,7 +60,7 @@ impl Resource {
         let Some(stream) = &self.stream else {
             return Ok(table.settings.tags.clone());
         };
-        let id = stream.find(table, now_millis)?.id;
+        let id = id_of(stream, table, now_millis)?;
         Ok(of_streams(table).remove(&id).unwrap_or_default())
     }
 
@@ -75,7 +75,7 @@ impl Resource {
             return change(&mut table.settings.tags);
         };
         let mut all = of_streams(table);
-        change(all.entry(stream.find(table, now_millis)?.id).or_default())?;
+        change(all.entry(id_of(stream, table, now_millis)?).or_default())?;
         all.retain(|id, _| {
             table
                 .features
@@ -94,6 +94,17 @@ impl Resource {
         table.settings.description = description.to_string();
         Ok(())
     }
+}
+
+fn id_of(stream: &StreamName, table: &Table, now_millis: u64) -> Result<u64, Error> {
+    let found = stream.find(table, now_millis);
+    Ok(found.map_err(|_| stream_not_found(stream))?.id)
+}
+
+fn stream_not_found(stream: &StreamName) -> Error {
+    let arn = stream.arn();
+    let message = format!("Requested resource not found: ResourceArn: {arn} not found");
+    Error::new(Exception::ResourceNotFound, message)
 }
 
 pub(crate) fn of_streams(table: &Table) -> BTreeMap<u64, Tags> {

@@ -187,3 +187,18 @@ fn the_tag_of_shards_must_be_true_or_unchanged() {
         }
     }
 }
+
+#[test]
+fn a_missing_stream_is_named_as_a_resource() {
+    let arn = format!("{ARN}/stream/2024-05-06T07:08:09.010");
+    let request = json!({ "ResourceArn": arn }).to_string();
+    let stream = Resource::parse(&Json::parse(request.as_bytes()).unwrap()).unwrap();
+    for error in [
+        stream.tags(&table(1), 1).unwrap_err(),
+        stream.change(&mut table(1), 1, |_| Ok(())).unwrap_err(),
+        stream.not_found(Region::default()),
+    ] {
+        let expected = format!("Requested resource not found: ResourceArn: {arn} not found");
+        assert_eq!(error.message, expected);
+    }
+}

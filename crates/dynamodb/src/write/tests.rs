@@ -306,3 +306,18 @@ fn some_errors_repeat_the_value() {
         assert!(error.message.contains(part), "{error}");
     }
 }
+
+#[test]
+fn only_a_request_with_an_expression_hears_of_its_operand() {
+    let legacy = r#""AttributeUpdates":{"a":{"Action":"ADD","Value":{"N":"1"}}}"#;
+    let expression = r#""UpdateExpression":"SET a = a + a""#;
+    for (update, expected) in [
+        (legacy, "Type mismatch for attribute to update"),
+        (expression, "An operand in the update expression"),
+    ] {
+        let request = format!(r#"{{"TableName":"abc","Key":{{}},{update}}}"#);
+        let write = WriteItem::update(&Json::parse(request.as_bytes()).unwrap()).unwrap();
+        let error = write.explain(Error::update_failed(UpdateError::WrongType));
+        assert!(error.message.starts_with(expected), "{error}");
+    }
+}

@@ -15,6 +15,10 @@ pub(crate) fn level() -> Result<Level, Failure> {
     value.map_or(Ok(Level::CURRENT), |it| level_of(&it.to_string_lossy()))
 }
 
+pub(crate) fn is_set() -> bool {
+    std::env::var_os(COMPATIBLE_WITH).is_some()
+}
+
 /// Says whether the data stays readable for an earlier release, after a start with this level.
 pub(crate) fn way_back(level: Level) -> String {
     match level.way_back() {

@@ -221,6 +221,7 @@ impl Settings {
             default_replicas: self.default_replicas,
             eventual_as_strong: self.eventual_as_strong.unwrap_or(false),
             encrypted_disks: self.encrypted_disks.unwrap_or(false),
+            answers_unknown_checks: super::compatibility::is_set(),
             sources: Sources {
                 any_host: insecure,
                 pages: Vec::new(),

@@ -82,6 +82,9 @@ pub struct DynamoDb {
     pub serves_localhost: bool,
     /// Connections wait until [`open_dynamodb`](crate::RouterService::open_dynamodb) is called.
     pub opens_later: bool,
+    /// A health check that does not exist gets the answer of `/`, so that an upgrade can't empty a
+    /// load balancer.
+    pub answers_unknown_checks: bool,
 }
 
 impl DynamoDb {
@@ -99,6 +102,7 @@ impl DynamoDb {
             is_local: false,
             serves_localhost: false,
             opens_later: false,
+            answers_unknown_checks: false,
         }
     }
 }

@@ -140,6 +140,10 @@ impl Service {
         deadline: Instant,
         exchange: &mut Exchange,
     ) -> Result<Vec<u8>, Error> {
+        // DynamoDB reports bad JSON before a bad signature, but not a missing body.
+        if body.is_empty() {
+            self.signer(peer, head, sent)?;
+        }
         let request = Json::parse(body)?;
         let operation = operation_of(head)?;
         let grant = self.signer(peer, head, sent)?;

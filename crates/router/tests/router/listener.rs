@@ -59,6 +59,43 @@ async fn health_checks_fail_until_the_router_is_ready() {
 }
 
 #[tokio::test]
+async fn a_health_check_that_does_not_exist_fails_except_during_an_upgrade() {
+    let cluster = Cluster::start(3).await;
+    for (answers_unknown_checks, of_unknown) in [(false, "404"), (true, "200")] {
+        let mut options = cluster.options();
+        options.dynamodb = Some(DynamoDb {
+            answers_unknown_checks,
+            ..DynamoDb::new("127.0.0.1:0".parse().unwrap())
+        });
+        let router = router::start(options).await.unwrap();
+        router.ready().await.unwrap();
+        for (path, status) in [
+            ("/health/servng", of_unknown),
+            ("/health/serving/now", of_unknown),
+            ("/health/", "200"),
+            ("/health/caught-up?full", "200"),
+            ("/healthz", "200"),
+        ] {
+            let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n");
+            let response = send(&router, request.as_bytes()).await;
+            assert_eq!(response.split(' ').nth(1), Some(status), "{response}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn only_a_web_page_gets_the_headers_for_web_pages() {
+    let cluster = Cluster::start(0).await;
+    let router = start(cluster.options()).await;
+    for (origin, count) in [("", 0), ("Origin: http://localhost\r\n", 5)] {
+        let request = format!("OPTIONS / HTTP/1.1\r\nHost: localhost\r\n{origin}\r\n");
+        let response = send(&router, request.as_bytes()).await;
+        assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+        assert_eq!(response.matches("access-control-").count(), count);
+    }
+}
+
+#[tokio::test]
 async fn refusals_are_counted() {
     let cluster = Cluster::start(0).await;
     let router = start(cluster.options()).await;

@@ -270,3 +270,20 @@ async fn each_response_of_grpc_counts_once() {
         "existing: client, grpc client, refused PERMISSION_DENIED"
     );
 }
+
+#[tokio::test]
+async fn a_missing_body_does_not_hide_a_bad_signature() {
+    let (_cluster, router) = start_with(|_| {}).await;
+    let target = ("x-amz-target", "DynamoDB_20120810.ListTables");
+    for (key, expected) in [
+        ("nobody", "UnrecognizedClientException"),
+        ("admin", "SerializationException"),
+    ] {
+        let request = signed_request(key, "dynamodb", "POST /", target, "");
+        let (_, error) = exchange(&router, &request).await;
+        assert!(
+            error["__type"].as_str().unwrap().ends_with(expected),
+            "{error}"
+        );
+    }
+}

@@ -175,6 +175,30 @@ fn insights_are_described_and_listed_in_pages() {
 }
 
 #[test]
+fn a_restore_has_the_encryption_of_its_override_or_else_of_its_source() {
+    let on = json!({"Enabled": true});
+    let off = json!({"Enabled": false});
+    for (of_source, wanted, status) in [
+        (&off, &on, json!("ENABLED")),
+        (&on, &Value::Null, json!("ENABLED")),
+        (&on, &off, Value::Null),
+        (&off, &Value::Null, Value::Null),
+    ] {
+        let source = new_table(&json!({ "SSESpecification": of_source })).unwrap();
+        let request = json!({"SourceTableName": "people", "TargetTableName": "copy",
+            "UseLatestRestorableTime": true, "SSESpecificationOverride": wanted});
+        let restore = |it: &Json<'_>| {
+            let restore = Restore::to_point_in_time(it)?;
+            let (mut settings, _) = restore.apply(&source, 1, Region::default())?;
+            restore.describe_encryption(&source, &mut settings)?;
+            Ok(settings)
+        };
+        let restored = seen_from(HOME, &table(parse(restore, &request).unwrap()));
+        assert_eq!(restored["SSEDescription"]["Status"], status, "{request}");
+    }
+}
+
+#[test]
 fn a_restore_keeps_only_the_tag_for_splits_by_load() {
     let mut table = with_insights();
     let tags = ["team", crate::tags::SPLIT_BY_LOAD].map(|key| (key.to_owned(), "false".to_owned()));

@@ -230,6 +230,10 @@ impl Service {
         }
         let source = point.table.table(point.archive.table);
         let (mut settings, features) = restore.apply(&source, point.time.millis(), region)?;
+        let options = admin.options.dynamodb.as_ref();
+        if options.is_some_and(|it| it.is_local) {
+            restore.describe_encryption(&source, &mut settings)?;
+        }
         point.note_locked_catalogue(admin).await?;
         note_locks(
             &mut settings,

@@ -28,7 +28,8 @@ pub(super) async fn run(
         OnItems::Write(write) => {
             let table = tables.get(&write.table)?;
             let planned = write.write(&table.value.settings.schema)?;
-            let (written, cost) = executor.write(table, &planned, write.wanted).await?;
+            let result = executor.write(table, &planned, write.wanted).await;
+            let (written, cost) = result.map_err(|it| it.map(|error| write.explain(error)))?;
             write.response(written.as_ref(), cost.as_ref())
         }
         OnItems::Replace(it) => Box::pin(executor.replace(tables.get(it.table())?, it)).await?,

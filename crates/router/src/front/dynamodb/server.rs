@@ -12,12 +12,13 @@
 //!
 //! Other paths, such as `/health/ready`, get the same responses as `/`. Only `/health/live` does not
 //! depend on readiness. `/health/serving` also fails while the router is [cut off](crate::core::serving).
+//! A check below `/health/` that does not exist gets status 404, so that a misspelling shows at once.
 //!
 //! Without access keys it serves only some [sources](crate::core::access::sources). With TLS, only operations need
 //! it, so that health checks work in plaintext.
 
 use std::future::poll_fn;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use ::dynamodb::json::Json;
@@ -38,6 +39,7 @@ use hyper::body::{Body as _, Incoming as Body};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use model::level::COMPATIBLE_WITH;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -69,6 +71,9 @@ static CHECKSUM: HeaderName = HeaderName::from_static("x-amz-crc32");
 static REQUEST_ID: HeaderName = HeaderName::from_static("x-amzn-requestid");
 
 const SERVING: &str = "/health/serving";
+/// What may follow `/health/`.
+const CHECKS: [&str; 5] = ["", "caught-up", "live", "ready", "serving"];
+const NO_SUCH_CHECK: &str = "there is no such health check: use /health/serving\n";
 const TOO_MANY_VALUES: &str =
     "The request has more values than the memory for one request can hold. Split it into several";
 
@@ -203,7 +208,7 @@ async fn respond(
     let has_form = request.method() == Method::POST
         || request.method() == Method::GET && !is_probe && request.uri().query().is_some();
     let mut response = match *request.method() {
-        Method::OPTIONS => uncounted(preflight(is_lambda)),
+        Method::OPTIONS => uncounted(preflight(request.headers(), is_lambda)),
         _ if is_lambda => Box::pin(call_lambda(service, peer, request)).await,
         _ if has_form && sts::is_addressed(request.uri(), request.headers()) => {
             Box::pin(call_sts(service, peer, request)).await
@@ -221,7 +226,7 @@ async fn respond(
             uncounted(closing(refused(StatusCode::BAD_REQUEST, &error)))
         }
         Method::GET | Method::HEAD => {
-            let mut response = health(service, &request);
+            let mut response = health(service, options, &request);
             let port = &service.grpc_port;
             if let Some(answer) = port.answer(request.headers(), peer.peer(), options.is_local) {
                 response.headers_mut().insert(GRPC_PORT_HEADER, answer);
@@ -328,7 +333,14 @@ fn count(service: &Service, response: &HttpResponse) {
     service.database.count_response(Protocol::Dynamodb, failed);
 }
 
-fn health(service: &Service, request: &Request<Body>) -> HttpResponse {
+fn health(service: &Service, options: &DynamoDb, request: &Request<Body>) -> HttpResponse {
+    let check = request.uri().path().strip_prefix("/health/");
+    if let Some(unknown) = check.filter(|it| !CHECKS.contains(it)) {
+        if !options.answers_unknown_checks {
+            return plain(StatusCode::NOT_FOUND, NO_SUCH_CHECK);
+        }
+        warn_of_unknown_check(unknown);
+    }
     let is_ready = service.database.health.borrow().ready;
     if !is_ready && request.uri().path() != "/health/live" {
         return plain(StatusCode::SERVICE_UNAVAILABLE, NOT_READY);
@@ -351,13 +363,29 @@ fn health(service: &Service, request: &Request<Body>) -> HttpResponse {
     plain(StatusCode::OK, format!("healthy: {host} "))
 }
 
-fn preflight(is_lambda: bool) -> HttpResponse {
+/// Warns only once, because a balancer asks every few seconds.
+fn warn_of_unknown_check(check: &str) {
+    static WARNED: Once = Once::new();
+    WARNED.call_once(|| {
+        tracing::warn!(
+            "a client asks for /health/{:.100}, which does not exist, and fails once \
+             {COMPATIBLE_WITH} is unset: let it ask for {SERVING}",
+            check.escape_debug().to_string()
+        );
+    });
+}
+
+/// Only the request of a web page has an origin, and needs these headers.
+fn preflight(request: &HeaderMap, is_lambda: bool) -> HttpResponse {
+    let mut response = plain(StatusCode::OK, "");
+    if !request.contains_key(ORIGIN) {
+        return response;
+    }
     let methods = if is_lambda {
         "GET, POST, PUT, DELETE, OPTIONS"
     } else {
         "GET, POST, OPTIONS"
     };
-    let mut response = plain(StatusCode::OK, "");
     let headers = response.headers_mut();
     headers.insert(
         ACCESS_CONTROL_ALLOW_HEADERS,
@@ -560,7 +588,7 @@ async fn control(
         })
     };
     let result = match source {
-        Ok(()) if parts.method == Method::OPTIONS => Ok(preflight(false)),
+        Ok(()) if parts.method == Method::OPTIONS => Ok(preflight(&parts.headers, false)),
         Ok(()) => {
             let answer = service.control(peer, &parts, body).await;
             answer.map(|body| plain(StatusCode::OK, body))

@@ -87,8 +87,9 @@ async fn begin(admin: &BackupAdmin, job: &Job) -> Result<Job, Stop> {
         }
         entry.value.id
     } else {
-        let new = protocol::new_table(&job).map_err(internal)?;
         let options = admin.options.dynamodb.as_ref();
+        let is_local = options.is_some_and(|it| it.is_local);
+        let new = protocol::new_table(&job, is_local).map_err(internal)?;
         let table = NewTable {
             id: None,
             name: new.name,
