@@ -114,7 +114,7 @@ pub(crate) fn wants_json(arguments: &[OsString]) -> bool {
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Run a whole cluster in this process
-    Dev(config::dev::Args),
+    Dev(Box<config::dev::Args>),
     /// Run a small database for tests, in place of DynamoDB Local
     #[command(args_override_self = true)]
     Local(config::local::Args),

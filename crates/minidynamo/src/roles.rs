@@ -27,5 +27,6 @@ mod signals;
 mod stop_wait;
 mod stuck;
 pub(crate) mod sync;
+mod takeover;
 mod terminal;
 mod zookeeper;

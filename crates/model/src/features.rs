@@ -229,10 +229,15 @@ impl Features {
 /// When an item expires, in seconds since the Unix epoch. `None` if the attribute is not a number,
 /// or is more than five years before `now_seconds`. DynamoDB takes such a number for a mistake.
 pub fn expires_at(item: &EncodedItem, attribute: &str, now_seconds: u64) -> Option<u64> {
-    const FIVE_YEARS: u64 = 5 * 365 * 24 * 3600;
     let View::N(number) = item.get(attribute)?.view() else {
         return None;
     };
+    expiry_of(&number, now_seconds)
+}
+
+/// The same for the attribute's number.
+pub fn expiry_of(number: &items::Number, now_seconds: u64) -> Option<u64> {
+    const FIVE_YEARS: u64 = 5 * 365 * 24 * 3600;
     let seconds: u64 = number.to_string().split('.').next()?.parse().ok()?;
     (seconds >= now_seconds.saturating_sub(FIVE_YEARS)).then_some(seconds)
 }

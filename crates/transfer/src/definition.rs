@@ -116,7 +116,7 @@ fn function_in(table: &Value) -> Option<&str> {
         .find(|name| *name == "Ref" || name.starts_with("Fn::"))
 }
 
-fn tree(text: &str) -> Result<Value, String> {
+pub(crate) fn tree(text: &str) -> Result<Value, String> {
     if text.len() > MAX_BYTES {
         return Err("the table's definition is larger than 256 KiB".to_owned());
     }
@@ -143,6 +143,6 @@ fn key_schema(keys: &Value, attributes: &mut Vec<Value>) -> Value {
 }
 
 /// The elements of a list that may be absent.
-pub(crate) fn list(list: &Value) -> impl Iterator<Item = &Value> {
+pub(crate) fn list(list: &Value) -> impl Iterator<Item = &Value> + Clone {
     list.as_array().into_iter().flatten()
 }

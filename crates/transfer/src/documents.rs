@@ -11,6 +11,7 @@ use crate::error::Problem;
 use crate::input::Receiver;
 use crate::item::Item;
 use crate::json;
+use crate::rows;
 use crate::scanner::{self, Scanner};
 use crate::shape::{self, Shape};
 use crate::template;
@@ -32,16 +33,18 @@ pub(crate) fn read(text: Bytes<'_>, to: &mut Receiver<'_>) -> Result<u64, Proble
         } else if matches!(first, b'{' | b'[') {
             document(&mut scanner, to, 0)?;
         } else {
-            return Err(no_json(&scanner));
+            return Err(no_json(&scanner, &to.place(1).file));
         }
     }
     Ok(scanner.lines())
 }
 
-fn no_json(scanner: &Scanner<'_>) -> Problem {
+fn no_json(scanner: &Scanner<'_>, file: &str) -> Problem {
     let text = match shape::foreign(scanner.unread()) {
         Some(reason) => reason,
-        None if scanner.line == 1 => "this is no JSON object or array. For CSV, add --format csv",
+        None if scanner.line == 1 && rows::is_likely(file, scanner.unread()) => {
+            "this is no JSON object or array. For CSV, add --format csv"
+        }
         None => "this is no JSON object or array",
     };
     Problem::at(scanner.line, text)

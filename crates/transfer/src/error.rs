@@ -11,8 +11,9 @@ pub struct Error {
     /// If a whole file must be replaced: the number of lines before it. Another attempt must not
     /// skip more.
     pub restart: Option<u64>,
-    /// Whether a template is wrong.
-    pub is_in_template: bool,
+    /// Whether the input is checked as a whole before its first write, like a template or a file
+    /// of DynamoDB Local.
+    pub is_checked_first: bool,
 }
 
 impl Error {
@@ -20,7 +21,7 @@ impl Error {
         Self {
             message: format!("{place}: {problem}"),
             restart: None,
-            is_in_template: false,
+            is_checked_first: false,
         }
     }
 }
@@ -32,7 +33,7 @@ pub(crate) struct Problem {
     pub(crate) text: String,
     /// The lines before it may be wrong too: gzip checks its data only at the end.
     pub(crate) spoils_file: bool,
-    pub(crate) is_in_template: bool,
+    pub(crate) is_checked_first: bool,
 }
 
 impl Problem {
@@ -42,13 +43,13 @@ impl Problem {
             line,
             text,
             spoils_file: false,
-            is_in_template: false,
+            is_checked_first: false,
         }
     }
 
     pub(crate) fn in_template(self) -> Self {
         Self {
-            is_in_template: true,
+            is_checked_first: true,
             ..self
         }
     }

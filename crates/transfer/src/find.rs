@@ -22,7 +22,7 @@ use templates::Origin;
 use crate::definition::Definition;
 use crate::error::{Error, quoted};
 use crate::s3::{self, DATA, DataFile, FILES, STARTED, SUMMARY, Summary};
-use crate::{assembly, folder, shape, text};
+use crate::{assembly, folder, shape, sqlite, text};
 
 /// Ends the search in folders that link to each other.
 const MAX_DEPTH: usize = 8;
@@ -42,6 +42,8 @@ pub(crate) struct Source {
     pub(crate) is_whole_scan: bool,
     /// What a manifest says about a template.
     pub(crate) origin: Origin,
+    /// Whether its one file is a database, which should be DynamoDB Local's.
+    pub(crate) is_database: bool,
 }
 
 pub(crate) fn sources(path: &Path, depth: usize, found: &mut Vec<Source>) -> Result<(), Error> {
@@ -50,6 +52,7 @@ pub(crate) fn sources(path: &Path, depth: usize, found: &mut Vec<Source>) -> Res
     if !metadata.is_dir() {
         found.push(Source {
             files: vec![(path.to_owned(), None)],
+            is_database: sqlite::is_database(path),
             ..Source::default()
         });
     } else if is_our_export(path) {
@@ -68,8 +71,9 @@ pub(crate) fn sources(path: &Path, depth: usize, found: &mut Vec<Source>) -> Res
     } else if assembly::is_assembly(path) {
         assembly::sources(path, depth, found)?;
     } else {
-        // A definition comes before the items beside it.
         let mut entries = entries(path)?;
+        entries.retain(|entry| !sqlite::is_companion(entry));
+        // A definition comes before the items beside it.
         entries.sort_by_key(|entry| !entry.ends_with("schema.json"));
         for entry in entries {
             sources(&entry, depth + 1, found)?;

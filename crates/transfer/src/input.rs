@@ -11,17 +11,19 @@ use items::Kind;
 use templates::{Function, Parameters, Template};
 
 use crate::definition::Definition;
-use crate::error::{Error, Problem};
+use crate::error::{Error, Problem, quoted};
 use crate::find::{self, Source};
-use crate::item::Item;
+use crate::item::{Doubt, Item};
 use crate::schema::Schema;
 use crate::selection::Selection;
 use crate::template::{self, Application};
 use crate::text::{self, Bytes};
-use crate::{documents, rows};
+use crate::{documents, dynamodb_local, rows};
 
 /// The path that stands for standard input.
 const STDIN: &str = "-";
+/// Further attributes that may be misread get no warning of their own.
+const MAX_DOUBTS: usize = 100;
 
 /// What kind of text the files have.
 #[derive(Debug, Clone, Default)]
@@ -46,6 +48,8 @@ pub struct Options {
     pub skip: u64,
     /// The values for templates.
     pub parameters: Parameters,
+    /// In a file of DynamoDB Local, an item that DynamoDB would refuse is only a warning.
+    pub skips_invalid_items: bool,
 }
 
 /// Where an item or a definition begins.
@@ -57,11 +61,16 @@ pub struct Place {
     pub line: u64,
     /// The number of lines before it in all files. As [`Options::skip`], it continues here.
     pub offset: u64,
+    /// What messages say instead, if the file has no lines.
+    pub label: Option<String>,
 }
 
 impl std::fmt::Display for Place {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}, line {}", self.file, self.line)
+        match &self.label {
+            Some(label) => f.write_str(label),
+            None => write!(f, "{}, line {}", self.file, self.line),
+        }
     }
 }
 
@@ -90,7 +99,7 @@ fn in_template(error: &templates::Error) -> Error {
     Error {
         message: error.to_string(),
         restart: None,
-        is_in_template: true,
+        is_checked_first: true,
     }
 }
 
@@ -117,6 +126,19 @@ impl Input {
             sources,
             bytes_read: Arc::default(),
         })
+    }
+
+    /// A file that must be one of DynamoDB Local, whatever it begins with.
+    pub fn of_dynamodb_local(path: PathBuf) -> Self {
+        let source = Source {
+            files: vec![(path, None)],
+            is_database: true,
+            ..Source::default()
+        };
+        Self {
+            sources: vec![source],
+            bytes_read: Arc::default(),
+        }
     }
 
     /// The size of all files. `None` if one is a pipe.
@@ -147,6 +169,7 @@ impl Input {
             count: 0,
             has_next_page: false,
             warned: Vec::new(),
+            doubted: Vec::new(),
         };
         let names = self.sources.iter().filter_map(|it| it.name.clone());
         to.selection.announce(names);
@@ -177,6 +200,7 @@ impl Input {
             if let (Format::Json, None, [(path, _)]) =
                 (&options.format, &source.name, &source.files[..])
                 && path != Path::new(STDIN)
+                && !source.is_database
                 && let Some(template) = template::in_file(path, &source.origin, options.skip)?
             {
                 templates.push(template);
@@ -193,13 +217,18 @@ impl Input {
         options: &Options,
         to: &mut Receiver<'_>,
     ) -> Result<(), Error> {
+        if let (true, [(path, _)]) = (source.is_database, &source.files[..]) {
+            to.file = path.to_string_lossy().into();
+            to.offset += dynamodb_local::read(path, options, &self.bytes_read, to)?;
+            return Ok(());
+        }
         to.name.clone_from(&source.name);
         if let Some(name) = &source.name {
             let table = to.selection.table(Some(name));
             let table = table.map_err(|message| Error {
                 message,
                 restart: None,
-                is_in_template: false,
+                is_checked_first: false,
             })?;
             let Some(table) = table else { return Ok(()) };
             if let Some((file, definition)) = &source.definition {
@@ -258,7 +287,7 @@ impl Input {
         });
         let lines = lines.map_err(|problem| Error {
             restart: problem.spoils_file.then_some(to.offset),
-            is_in_template: problem.is_in_template,
+            is_checked_first: problem.is_checked_first,
             ..Error::new(to.place(problem.line), problem.text)
         })?;
         to.offset += lines;
@@ -297,6 +326,8 @@ pub(crate) struct Receiver<'a> {
     /// Whether the last page of a scan had a continuation key.
     pub(crate) has_next_page: bool,
     warned: Vec<&'static str>,
+    /// The doubts that have had their warning.
+    doubted: Vec<Doubt>,
 }
 
 impl Receiver<'_> {
@@ -305,6 +336,7 @@ impl Receiver<'_> {
             file: Arc::clone(&self.file),
             line,
             offset: self.offset + line - 1,
+            label: None,
         }
     }
 
@@ -365,8 +397,29 @@ impl Receiver<'_> {
         let Some(table) = self.table(line)? else {
             return Ok(());
         };
-        let place = self.place(line);
-        let taken = parse(json).and_then(|item| self.sink.item(&table, item, place));
+        let mut item = parse(json).map_err(|text| Problem::at(line, text))?;
+        for doubt in std::mem::take(&mut item.doubts) {
+            self.warn_of(line, doubt);
+        }
+        let taken = self.sink.item(&table, item, self.place(line));
         taken.map_err(|text| Problem::at(line, text))
+    }
+
+    /// Warns only about the first line with this doubt.
+    fn warn_of(&mut self, line: u64, doubt: Doubt) {
+        if self.doubted.contains(&doubt) {
+            return;
+        }
+        if self.doubted.len() == MAX_DOUBTS {
+            return self.warn_once(line, "further attributes may be misread in the same way");
+        }
+        self.sink.warn(format!(
+            "{}: attribute {} has an object that looks like {}, but is imported as a map. To store \
+             what it stands for, write the whole item in DynamoDB's JSON",
+            self.place(line),
+            quoted(&doubt.attribute.escape_debug().to_string()),
+            doubt.meaning
+        ));
+        self.doubted.push(doubt);
     }
 }

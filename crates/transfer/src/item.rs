@@ -9,7 +9,7 @@ use items::limits::{MAX_DEPTH, MAX_ITEM_BYTES, MAX_NAME_BYTES};
 use items::{Kind, Number};
 
 use crate::error::quoted;
-use crate::json;
+use crate::{json, sdk};
 
 /// The key of a plain value does not count towards its limit, so it may add this much.
 const KEY_ALLOWANCE: usize = 4096;
@@ -23,6 +23,15 @@ pub struct Item {
     pub json: String,
     /// Its size, as DynamoDB counts it.
     pub size: usize,
+    pub(crate) doubts: Vec<Doubt>,
+}
+
+/// A map that may have been meant as another value.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Doubt {
+    /// The item's attribute that is or contains the map.
+    pub(crate) attribute: String,
+    pub(crate) meaning: &'static str,
 }
 
 /// Which values of the input have a type.
@@ -46,14 +55,23 @@ impl Item {
         Self::read(text, Types::OutsideMaps)
     }
 
+    /// The same for an item that must have types.
+    pub(crate) fn parse_typed(text: &str) -> Result<Self, String> {
+        Self::read_as(text, Types::All)
+    }
+
     fn read(text: &str, types: Types) -> Result<Self, String> {
+        let has_types = json::members(text).all(|(_, value)| value.starts_with('{'));
+        Self::read_as(text, if has_types { types } else { Types::None })
+    }
+
+    fn read_as(text: &str, types: Types) -> Result<Self, String> {
         if !text.starts_with('{') {
             return Err(format!("an item is a JSON object, not {}", quoted(text)));
         }
-        let has_types = json::members(text).all(|(_, value)| value.starts_with('{'));
         let mut item = Self::default();
         item.json.reserve(text.len().min(MAX_ITEM_BYTES));
-        item.map(text, if has_types { types } else { Types::None }, 0)?;
+        item.map(text, types, 0)?;
         Ok(item)
     }
 
@@ -89,11 +107,17 @@ impl Item {
             self.grow(name.len() + usize::from(depth > 0))?;
             self.separate();
             self.json.extend([quoted_name, ":"]);
+            let earlier_doubts = self.doubts.len();
             self.value(value, types, depth + 1)
                 .map_err(|problem| match depth {
                     0 => format!("attribute {}: {problem}", quoted(&name)),
                     _ => problem,
                 })?;
+            // One is enough for each attribute. The outermost name is the last one to be set.
+            self.doubts.truncate(earlier_doubts + 1);
+            if let Some(doubt) = self.doubts.get_mut(earlier_doubts) {
+                doubt.attribute = name.into_owned();
+            }
         }
         self.json.push('}');
         Ok(())
@@ -105,10 +129,12 @@ impl Item {
         }
         let has_types = types != Types::None;
         let (kind, content) = if has_types {
-            typed(text).ok_or_else(|| {
-                let text = quoted(text);
-                format!("{text} is no value with one type, like {{\"S\":\"ada\"}}")
-            })?
+            typed(text)
+                .or_else(|| sdk::attribute_value(text))
+                .ok_or_else(|| {
+                    let text = quoted(text);
+                    format!("{text} is no value with one type, like {{\"S\":\"ada\"}}")
+                })?
         } else {
             untyped(text)
         };
@@ -119,9 +145,10 @@ impl Item {
                 self.json.extend(["\"", content, "\""]);
             }
             (Kind::S | Kind::N | Kind::B, _) => drop(self.scalar(kind, content)?),
-            (Kind::Bool, b"true" | b"false") | (Kind::Null, b"true") => {
+            (Kind::Bool, b"true" | b"false" | b"\"true\"" | b"\"false\"")
+            | (Kind::Null, b"true" | b"\"true\"") => {
                 self.grow(1)?;
-                self.json.push_str(content);
+                self.json.push_str(content.trim_matches('"'));
             }
             (Kind::SS, [b'[', ..]) => self.set(Kind::S, content)?,
             (Kind::NS, [b'[', ..]) => self.set(Kind::N, content)?,
@@ -138,6 +165,10 @@ impl Item {
             }
             (Kind::M, [b'{', ..]) => {
                 self.grow(3)?;
+                if !has_types && let Some(meaning) = sdk::other_meaning(content) {
+                    let attribute = String::new();
+                    self.doubts.push(Doubt { attribute, meaning });
+                }
                 let is_plain = types == Types::OutsideMaps && is_plain_map(content);
                 self.map(content, if is_plain { Types::None } else { types }, depth)?;
             }
@@ -148,9 +179,15 @@ impl Item {
     }
 
     fn scalar<'a>(&mut self, kind: Kind, text: &'a str) -> Result<Cow<'a, str>, String> {
-        let (canonical, size) = scalar(kind, text)?;
+        let (canonical, size) = if let Some(text) = sdk::as_string(kind, text) {
+            self.json.push_str(&text);
+            let (canonical, size) = scalar(kind, &text)?;
+            (canonical.into_owned().into(), size)
+        } else {
+            self.json.push_str(text);
+            scalar(kind, text)?
+        };
         self.grow(size)?;
-        self.json.push_str(text);
         Ok(canonical)
     }
 

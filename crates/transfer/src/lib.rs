@@ -11,6 +11,7 @@ mod assembly;
 pub mod changes;
 mod definition;
 mod documents;
+pub mod dynamodb_local;
 mod error;
 mod find;
 pub mod folder;
@@ -23,8 +24,10 @@ mod rows;
 pub mod s3;
 mod scanner;
 mod schema;
+mod sdk;
 mod selection;
 mod shape;
+mod sqlite;
 mod system_files;
 mod template;
 #[cfg(test)]

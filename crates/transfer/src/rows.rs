@@ -1,11 +1,14 @@
 //! Reads CSV. The first row names the attributes, and an empty cell is an absent attribute.
 
+mod guess;
+
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, Read};
 
 use csv::{ByteRecord, Reader, ReaderBuilder};
 use items::Kind;
 
+use self::guess::Guesses;
 use crate::error::{Problem, quoted};
 use crate::input::Receiver;
 use crate::item::{self, Item};
@@ -21,6 +24,13 @@ const HEADER_BYTES: u64 = 64 << 10;
 const MISQUOTED: &str = "text follows a closing quote: quote the whole cell, and double its quotes";
 const PADDED: &str = "a blank follows each delimiter, and stays in the strings";
 
+struct Column {
+    name: String,
+    kind: Kind,
+    /// Whether the user, the heading or the table has named its type. Otherwise it has strings.
+    has_type: bool,
+}
+
 /// Returns the number of lines.
 pub(crate) fn read(
     text: Bytes<'_>,
@@ -29,6 +39,9 @@ pub(crate) fn read(
 ) -> Result<u64, Problem> {
     let peeked = text::peek(text, HEADER_BYTES);
     let (start, text) = peeked.map_err(|error| Problem::unreadable(1, &error))?;
+    if let Some(reason) = shape::binary(&start) {
+        return Err(Problem::at(1, reason));
+    }
     let rows = Rows {
         text,
         delimiter: delimiter(&start),
@@ -54,7 +67,9 @@ pub(crate) fn read(
         return Ok(0);
     };
     let columns = columns(&row, types, &schema).map_err(|text| Problem::at(line, text))?;
+    let mut guesses = Guesses::new(&columns);
     while let Some(line) = next(&mut reader, &mut row)? {
+        guesses.add(&row);
         let is_misquoted = reader.get_mut().misquoted.remove(&line);
         if !to.skips(line) {
             if is_misquoted {
@@ -67,8 +82,37 @@ pub(crate) fn read(
             to.item(line, &item)?;
         }
     }
+    for warning in guesses.warnings(&columns, types) {
+        to.sink.warn(format!("{}: {warning}", to.place(line).file));
+    }
     let rows = reader.get_ref();
     Ok(rows.line - u64::from(rows.state == State::BetweenRows))
+}
+
+/// Whether a file that begins like this is probably CSV.
+pub(crate) fn is_likely(file: &str, start: &[u8]) -> bool {
+    let start = &start[..start.len().min(HEADER_BYTES as usize)];
+    if start
+        .iter()
+        .any(|it| it.is_ascii_control() && !it.is_ascii_whitespace())
+    {
+        return false;
+    }
+    let file = file.to_ascii_lowercase();
+    let extension = file.trim_end_matches(".gz").rsplit('.').next();
+    if matches!(extension, Some("csv" | "tsv")) || start.starts_with(b"sep=") {
+        return true;
+    }
+    let is_heading = |cell: &[u8]| {
+        let has_open_bracket = cell.contains(&b'(') != cell.contains(&b')');
+        cell.len() <= 64 && !has_open_bracket && !cell.iter().any(|it| b"<{=".contains(it))
+    };
+    let mut builder = ReaderBuilder::new();
+    let mut reader = builder.delimiter(delimiter(start)).from_reader(start);
+    let has_headings =
+        (reader.byte_headers()).is_ok_and(|it| it.len() > 1 && it.iter().all(is_heading));
+    // The parser refuses a row with another number of cells.
+    has_headings && reader.byte_records().next().is_none_or(|it| it.is_ok())
 }
 
 /// Reads the next row that has any text, and returns its line.
@@ -110,7 +154,7 @@ fn columns(
     header: &ByteRecord,
     types: &[(String, Kind)],
     schema: &Schema,
-) -> Result<Vec<(String, Kind)>, String> {
+) -> Result<Vec<Column>, String> {
     if header.len() > 65_536 {
         return Err("there are more than 65,536 columns".to_owned());
     }
@@ -131,8 +175,12 @@ fn columns(
         }
         let given = types.iter().find(|it| it.0 == name).map(|it| it.1);
         let given = given.or(declared.map(|it| it.1));
-        let kind = given.or_else(|| schema.type_of(name)).unwrap_or(Kind::S);
-        columns.push((name.to_owned(), kind));
+        let kind = given.or_else(|| schema.type_of(name));
+        columns.push(Column {
+            name: name.to_owned(),
+            kind: kind.unwrap_or(Kind::S),
+            has_type: kind.is_some(),
+        });
     }
     for (needed, by) in [(&schema.keys[..], "the table's key"), (types, "--types")] {
         if let Some((name, _)) = needed.iter().find(|it| !names.contains(it.0.as_str())) {
@@ -168,20 +216,20 @@ fn with_type(cell: &str) -> Option<(&str, Kind)> {
 }
 
 /// Whether a blank follows each delimiter, and one of them begins a string.
-fn is_padded(row: &ByteRecord, columns: &[(String, Kind)]) -> bool {
+fn is_padded(row: &ByteRecord, columns: &[Column]) -> bool {
     row.iter().skip(1).all(|cell| cell.starts_with(b" "))
-        && columns.iter().skip(1).any(|(_, kind)| *kind == Kind::S)
+        && columns.iter().skip(1).any(|it| it.kind == Kind::S)
 }
 
 /// The row in DynamoDB's JSON.
-fn item_of(row: &ByteRecord, columns: &[(String, Kind)]) -> Result<String, String> {
+fn item_of(row: &ByteRecord, columns: &[Column]) -> Result<String, String> {
     if row.len() != columns.len() {
         let (cells, columns) = (row.len(), columns.len());
         return Err(format!(
             "the row has {cells} cells, but the first has {columns}"
         ));
     }
-    let is_name = |(cell, (name, _)): (&[u8], &(String, Kind))| {
+    let is_name = |(cell, Column { name, .. }): (&[u8], &Column)| {
         let cell = str::from_utf8(cell).unwrap_or_default();
         let cell = cell.trim_matches(['\u{feff}', '"', ' ']);
         cell == name || with_type(cell).is_some_and(|it| it.0 == name)
@@ -190,7 +238,7 @@ fn item_of(row: &ByteRecord, columns: &[(String, Kind)]) -> Result<String, Strin
         return Err("the row repeats the names of the columns: remove it".to_owned());
     }
     let mut attributes = Vec::new();
-    for (cell, (name, kind)) in row.iter().zip(columns) {
+    for (cell, Column { name, kind, .. }) in row.iter().zip(columns) {
         let cell = str::from_utf8(cell).map_err(|_| NO_UTF_8)?;
         let cell = if *kind == Kind::S { cell } else { cell.trim() };
         if !cell.is_empty() {
@@ -206,6 +254,13 @@ fn item_of(row: &ByteRecord, columns: &[(String, Kind)]) -> Result<String, Strin
 fn value_of(cell: &str, kind: Kind) -> Result<String, String> {
     let is = |word: &str| cell.eq_ignore_ascii_case(word);
     let is_json = |bracket| cell.starts_with(bracket) && json::check(cell).is_ok();
+    // `null` is also a string, and valid base64.
+    let may_be_null = !matches!(kind, Kind::S | Kind::B);
+    let kind = if may_be_null && is("null") {
+        Kind::Null
+    } else {
+        kind
+    };
     let content = match kind {
         Kind::S | Kind::N | Kind::B => json::quote(cell),
         Kind::Bool if is("true") || is("false") => cell.to_ascii_lowercase(),

@@ -1,5 +1,7 @@
 //! What a table demands of its items.
 
+use std::borrow::Cow;
+
 use items::Kind;
 use items::limits::MAX_ITEM_BYTES;
 use serde_json::Value;
@@ -48,22 +50,44 @@ impl Schema {
         }
         let mut key = String::new();
         for ((name, kind), limit) in self.keys.iter().zip(MAX_KEY_BYTES) {
-            let problem = |text: &str| format!("the key attribute {} {text}", quoted(name));
-            // Of two attributes with one name, the last one counts.
-            let values = json::members(&item.json)
-                .filter(|(other, _)| json::string(other).is_some_and(|other| other == *name));
-            let value = values.last().and_then(|(_, value)| item::typed(value));
-            let (found, content) = value.ok_or_else(|| problem("is missing"))?;
-            if found != *kind {
-                let (found, kind) = (found.name(), kind.name());
-                return Err(problem(&format!("has the type {found}, not {kind}")));
-            }
-            let (text, size) = item::scalar(found, content)?;
-            if !(1..=limit).contains(&size) {
-                return Err(problem(&format!("must have 1 to {limit} bytes")));
-            }
+            let text = key_attribute(item, name, *kind, limit)?;
+            let text = text.ok_or_else(|| problem(name, "is missing"))?;
             key.extend([&*text.len().to_string(), ":", &*text]);
         }
         Ok(key)
     }
+
+    /// Checks the sort key of a local index, which an item need not have.
+    pub(crate) fn check_local_key(&self, item: &Item, name: &str) -> Result<(), String> {
+        let check = |kind| key_attribute(item, name, kind, MAX_KEY_BYTES[1]).map(drop);
+        self.type_of(name).map_or(Ok(()), check)
+    }
+}
+
+fn problem(attribute: &str, text: &str) -> String {
+    format!("the key attribute {} {text}", quoted(attribute))
+}
+
+/// A text that is equal for equal values. `None` if the item lacks the attribute.
+fn key_attribute<'a>(
+    item: &'a Item,
+    name: &str,
+    kind: Kind,
+    limit: usize,
+) -> Result<Option<Cow<'a, str>>, String> {
+    // Of two attributes with one name, the last one counts.
+    let values = json::members(&item.json)
+        .filter(|(other, _)| json::string(other).is_some_and(|other| other == name));
+    let Some((found, content)) = values.last().and_then(|(_, value)| item::typed(value)) else {
+        return Ok(None);
+    };
+    if found != kind {
+        let text = format!("has the type {}, not {}", found.name(), kind.name());
+        return Err(problem(name, &text));
+    }
+    let (text, size) = item::scalar(found, content)?;
+    if !(1..=limit).contains(&size) {
+        return Err(problem(name, &format!("must have 1 to {limit} bytes")));
+    }
+    Ok(Some(text))
 }

@@ -73,6 +73,19 @@ pub(crate) const MANIFEST: &str =
     "this is the manifest of an export: import the folder that contains it";
 pub(crate) const OWN_STATE: &str =
     "this is Terraform's own state: run `terraform show -json > state.json`, and import that";
+const OLD_PIPELINE: &str =
+    "this is an old export of Data Pipeline or Hive, which is no JSON: export the table again";
+const SPREADSHEET: &str = "this is a spreadsheet or another office document: save it as CSV";
+const STREAMED_DATABASE: &str =
+    "an SQLite database can't be read from a pipe, or gzipped: give the path of the plain file";
+/// How the archives of Excel, LibreOffice and libraries for them begin.
+const OFFICE_FILES: [&str; 5] = [
+    "[Content_Types].xml",
+    "_rels/",
+    "docProps/",
+    "xl/",
+    "mimetype",
+];
 const NO_PLAN: &str = "this output of Terraform is no plan in JSON: run `terraform plan -out=tfplan` and `terraform show -json tfplan > plan.json`, and import plan.json";
 
 pub(crate) enum Shape {
@@ -97,13 +110,34 @@ pub(crate) enum Shape {
 
 /// Why a file or a line that begins with these bytes is refused.
 pub(crate) fn foreign(start: &[u8]) -> Option<&'static str> {
+    // The byte 3 ends each name of an attribute.
+    let first_control = start.iter().position(u8::is_ascii_control);
+    if start.starts_with(b"$io") {
+        Some(ION)
+    } else if first_control.is_some_and(|at| start[at..].starts_with(b"\x03{\"")) {
+        Some(OLD_PIPELINE)
+    } else {
+        binary(start)
+    }
+}
+
+/// The same for the beginnings that no text has.
+pub(crate) fn binary(start: &[u8]) -> Option<&'static str> {
+    // A ZIP archive has the name of its first file here.
+    let first_is = |name: &str| {
+        start
+            .get(30..)
+            .is_some_and(|it| it.starts_with(name.as_bytes()))
+    };
     match start {
-        [b'$', b'i', b'o', ..] | [0xe0, 1, 0, ..] => Some(ION),
-        // A saved plan is a ZIP archive, and this is the name of its first file.
-        [b'P', b'K', 3, ..] if start.get(30..36) == Some(b"tfplan") => Some(NO_PLAN),
+        [0xe0, 1, 0, ..] => Some(ION),
+        [b'P', b'K', 3, ..] if first_is("tfplan") => Some(NO_PLAN),
+        [b'P', b'K', 3, ..] if OFFICE_FILES.into_iter().any(first_is) => Some(SPREADSHEET),
+        [0xd0, 0xcf, 0x11, 0xe0, ..] => Some(SPREADSHEET),
         [b'P', b'K', 3, ..] | [0x28, 0xb5, 0x2f, ..] => {
             Some("only gzip is supported: unpack the file")
         }
+        _ if start.starts_with(crate::sqlite::MAGIC) => Some(STREAMED_DATABASE),
         _ => None,
     }
 }

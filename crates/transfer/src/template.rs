@@ -17,7 +17,8 @@ use crate::{assembly, text};
 /// How much white space may precede a template in YAML.
 const MAX_BLANKS: usize = 1024;
 
-/// What templates define. A sink gets it at once, so that it can check all of it first.
+/// What templates or a file of DynamoDB Local define. A sink gets it at once, so that it can check
+/// all of it first.
 #[derive(Debug, Default)]
 pub struct Application {
     /// Each table with its name.
@@ -98,7 +99,7 @@ fn is_json_below_header(text: &str, skip: u64) -> bool {
 pub(crate) fn in_file(path: &Path, origin: &Origin, skip: u64) -> Result<Option<Template>, Error> {
     if let Some(advice) = needs_tool(path) {
         return Err(Error {
-            is_in_template: true,
+            is_checked_first: true,
             ..Error::new(path.display(), advice)
         });
     }
@@ -113,7 +114,7 @@ pub(crate) fn in_file(path: &Path, origin: &Origin, skip: u64) -> Result<Option<
         Ok(found) => Ok(found.map(|(line, text, origin)| new(&file, line, text, origin))),
         Err(problem) if problem.spoils_file => Ok(None),
         Err(problem) => Err(Error {
-            is_in_template: problem.is_in_template,
+            is_checked_first: problem.is_checked_first,
             ..Error::new(format!("{file}, line {}", problem.line), problem.text)
         }),
     }
@@ -199,6 +200,7 @@ impl Receiver<'_> {
             file: at.file.clone(),
             line: at.line,
             offset,
+            label: None,
         };
         let found = templates::read(all, self.parameters)?;
         let error = |at: &templates::Place, text: String| found.secrets.hide_in(at, &text);

@@ -8,12 +8,15 @@ use serde_json::json;
 
 use super::*;
 
+mod misreading;
+
 const ADA: &str = r#"{"id":{"S":"ada"},"n":{"N":"1.00000000000000000000001"}}"#;
 const BOB: &str = r#"{"id":{"S":"b😀"}}"#;
 const KEYS: &str = r#""KeySchema":[{"AttributeName":"id","KeyType":"HASH"}],"AttributeDefinitions":[{"AttributeName":"id","AttributeType":"S"}]"#;
 
-/// What a sink got, as lines.
-struct Log(Vec<String>);
+/// What a sink got, as lines. Then the texts of the warnings.
+#[derive(Default)]
+struct Log(Vec<String>, Vec<String>);
 
 impl Sink for Log {
     fn define(&mut self, table: &str, _: Definition, _: Place) -> Result<(), String> {
@@ -42,8 +45,9 @@ impl Sink for Log {
         Ok(Schema::of(&table))
     }
 
-    fn warn(&mut self, _: String) {
+    fn warn(&mut self, warning: String) {
         self.0.push("warning".to_owned());
+        self.1.push(warning);
     }
 }
 
@@ -73,7 +77,7 @@ fn read_folder(files: &[(&str, Vec<u8>)], options: &Options) -> String {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, content).unwrap();
     }
-    let mut log = Log(Vec::new());
+    let mut log = Log::default();
     let input = Input::find(&[folder.path().to_owned()]);
     let result = input.and_then(|input| input.read(options, &mut log));
     result.map_or_else(|error| error.message, |()| log.0.join(" "))

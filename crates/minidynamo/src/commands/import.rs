@@ -4,6 +4,7 @@
 //! command's task prepares the tables, and writes several batches at once.
 
 mod batches;
+mod dynamodb_local;
 mod large;
 mod left_out;
 mod local_only;
@@ -22,6 +23,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
 use transfer::{Input, Kind, Options, Parameters};
 
+pub(crate) use self::dynamodb_local::copy_dynamodb_local;
 use self::pipeline::Import;
 pub(crate) use self::seed::seed;
 use super::Context;
@@ -35,10 +37,11 @@ Examples:
   minidynamo import ./backup                  all tables of a directory, under their own names
   minidynamo import books books.csv --format csv --types price:N,lent:BOOL
   minidynamo import ./template.yaml --parameter Stage=test
+  minidynamo import ./shared-local-instance.db
   minidynamo import people --skip 20000 < people.json
 
 It reads what `export` writes, DynamoDB's exports to S3, dynamodump's directories, the output of scans \
-and queries, batch-write files, NoSQL Workbench models, and arrays or lines of JSON with or without \
+and queries, batch-write files, NoSQL Workbench models, the file of DynamoDB Local, and arrays or lines of JSON with or without \
 types. Files may be gzipped. A missing table is created if the input defines it. Items with the \
 same keys are replaced, and the later one stays. If the import fails, the error has the option \
 that continues it.
@@ -68,6 +71,9 @@ pub struct Args {
     /// Value of a parameter or variable in a template. May be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     pub parameter: Vec<String>,
+    /// In a file of DynamoDB Local, leave out the items that DynamoDB would refuse, and name them
+    #[arg(long)]
+    pub skip_invalid_items: bool,
     /// Only check the input: create and write nothing
     #[arg(long)]
     pub dry_run: bool,
@@ -132,6 +138,7 @@ impl Args {
             format,
             skip: self.skip as u64,
             parameters: parameters(&self.parameter)?,
+            skips_invalid_items: self.skip_invalid_items,
         };
         Ok((self.paths, options))
     }
@@ -150,12 +157,15 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let mut import = Import::new(&context.client, is_dry);
     let result = import.run(input, options, &show).await;
     bar.finish_and_clear();
+    // A run that continues does not look at the written items again.
+    if result.is_ok() || import.items() > 0 {
+        for warning in &import.warnings {
+            output::remark(&format!("warning: {warning}"));
+        }
+    }
     if let Err(failure) = result {
         let advice = advice(&failure, &import, is_dry);
         return Err(failure.with_advice(&advice));
-    }
-    for warning in &import.warnings {
-        output::remark(&format!("warning: {warning}"));
     }
     for (name, table) in &import.tables {
         let items = table.items;
@@ -202,7 +212,7 @@ fn advice(failure: &Failure, import: &Import<'_>, is_dry: bool) -> String {
     let (items, skip) = (count(import.items()), import.done);
     if is_dry {
         format!("{remedy}; nothing was written")
-    } else if import.has_bad_template && import.created.is_empty() && import.items() == 0 {
+    } else if import.has_failed_check && import.created.is_empty() && import.items() == 0 {
         "nothing was created".to_owned()
     } else if is_missing && import.items() == 0 {
         remedy

@@ -13,6 +13,9 @@ pub struct Args {
     /// Section `[dev]` of the file.
     #[command(flatten)]
     pub settings: Settings,
+    /// If --seed is a file of DynamoDB Local, leave out the items that DynamoDB would refuse
+    #[arg(long)]
+    pub skip_invalid_items: bool,
     /// The flags for tests.
     #[command(flatten)]
     pub tests: super::controls::Flags,

@@ -11,6 +11,7 @@ use crate::{duration, number};
 
 const AFTER_HELP: &str = "\
 Flags work with one dash too, as in DynamoDB Local, and -jar needs no `local` before it.
+The first start copies the tables from a file of DynamoDB Local, and never changes that file.
 All keys and regions see the same tables. Resource policies are stored, but not enforced.
 MINIDYNAMO_COMPATIBLE_WITH=0.6.0 keeps the data readable for that release, so you can go back.
 
@@ -33,6 +34,7 @@ const FLAGS: [&str; 9] = [
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
+#[allow(clippy::struct_excessive_bools)]
 pub struct Args {
     /// Port for DynamoDB's protocol. 0 selects a free one
     #[arg(long, value_name = "PORT", default_value_t = 8000, allow_negative_numbers = true,
@@ -44,6 +46,15 @@ pub struct Args {
     /// Directory for the data. Created if missing [default: ./minidynamo-local-PORT]
     #[arg(long = "dbPath", alias = "db-path", value_name = "DIR")]
     pub db_path: Option<PathBuf>,
+    /// Copy the file of DynamoDB Local with this name, if there are several
+    #[arg(long, value_name = "NAME", conflicts_with = "in_memory")]
+    pub db_file: Option<PathBuf>,
+    /// Among several files of DynamoDB Local in -dbPath, copy the shared one
+    #[arg(long = "sharedDb", alias = "shared-db")]
+    pub shared_db: bool,
+    /// In a file of DynamoDB Local, leave out the items that DynamoDB would refuse, and name them
+    #[arg(long)]
+    pub skip_invalid_items: bool,
     /// File or directory to import at the start, unless the database has tables. May be repeated
     #[arg(long, value_name = "PATH")]
     pub seed: Vec<PathBuf>,
@@ -89,11 +100,7 @@ pub struct Args {
 
 /// Flags of DynamoDB Local that change nothing here.
 #[derive(Debug, clap::Args)]
-#[allow(clippy::struct_excessive_bools)]
 pub struct Ignored {
-    /// No effect: the tables are always shared
-    #[arg(long = "sharedDb", alias = "shared-db")]
-    shared_db: bool,
     /// No effect: tables are active at once
     #[arg(long = "delayTransientStatuses")]
     delay_transient_statuses: bool,

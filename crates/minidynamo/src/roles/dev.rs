@@ -35,6 +35,7 @@ use super::ports;
 use super::process::{self, Role};
 use super::replay;
 use super::security::Security;
+use super::takeover::Takeover;
 use super::zookeeper::Sessions;
 use super::{datanode as node_role, router as router_role};
 use crate::commands::import;
@@ -91,6 +92,7 @@ pub fn run(args: &Args, mut doubts: Vec<String>) -> Result<(), Failure> {
     let security = Security::new(&security, &dynamodb, &backup)?;
     let plan = Plan::of(&settings, &dynamodb, &zookeeper, &raft, security)?;
     let plan = Plan {
+        skips_invalid_items: args.skip_invalid_items,
         controls: controls(args, &plan)?,
         stores: backup.open()?,
         functions: triggers.open_for_development(
@@ -108,7 +110,7 @@ pub fn run(args: &Args, mut doubts: Vec<String>) -> Result<(), Failure> {
         return process::end_check(&log, &doubts);
     }
     check_ports(&plan, admin_listen, settings.port)?;
-    serve(plan, log, doubts, admin_listen)
+    serve(plan, None, log, doubts, admin_listen)
 }
 
 fn controls(args: &Args, plan: &Plan) -> Result<Option<ControlSettings>, Failure> {
@@ -137,6 +139,7 @@ fn controls(args: &Args, plan: &Plan) -> Result<Option<ControlSettings>, Failure
 /// Runs the cluster of a plan until a signal ends it.
 pub(super) fn serve(
     plan: Plan,
+    takeover: Option<Takeover>,
     mut log: log::Settings,
     doubts: Vec<String>,
     admin_listen: SocketAddr,
@@ -145,6 +148,12 @@ pub(super) fn serve(
         log.level = Some(WARNINGS.to_owned());
     }
     let security = Arc::clone(&plan.security);
+    let start = async {
+        if let Some(takeover) = takeover {
+            Box::pin(takeover.run(&plan)).await?;
+        }
+        Dev::start(plan).await
+    };
     process::run(
         &log,
         doubts,
@@ -152,8 +161,26 @@ pub(super) fn serve(
         ExitWhenStuck::NEVER,
         None,
         &security,
-        Dev::start(plan),
+        start,
     )
+}
+
+/// Starts the cluster of a plan, does some work on it, and shuts it down.
+pub(super) async fn work_on<T>(
+    plan: Plan,
+    work: impl AsyncFnOnce(&Client) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let cluster = Dev::start(plan).await?;
+    let worked = async {
+        cluster.ready().await.map_err(Failure::new)?;
+        work(&cluster.importing_client()?).await
+    };
+    let result = tokio::select! {
+        result = worked => result,
+        reason = cluster.failed() => Err(Failure::new(reason)),
+    };
+    cluster.shutdown().await;
+    result
 }
 
 /// If another `dev` is running or a port is in use, returns an error that says what to do.
@@ -196,6 +223,7 @@ struct Dev {
     security: Arc<Security>,
     seed: Vec<PathBuf>,
     parameters: Vec<String>,
+    skips_invalid_items: bool,
     replaces_jar: bool,
     controls: Option<Arc<Controls>>,
     /// The logs are applied, and the seed is imported.
@@ -297,6 +325,7 @@ impl Dev {
             sessions: plan.zookeeper,
             seed: plan.seed,
             parameters: plan.parameters,
+            skips_invalid_items: plan.skips_invalid_items,
             replaces_jar: plan.replaces_jar,
             controls,
             has_data: Arc::default(),
@@ -336,17 +365,31 @@ impl Dev {
     }
 
     async fn import_seed(&self) -> Result<(), Failure> {
-        if let Some(router) = self.routers.first().filter(|_| !self.seed.is_empty()) {
-            // A busy machine must not fail the start.
-            let defaults = client::Options::default();
-            let options = client::Options {
-                data_timeout: defaults.admin_timeout,
-                ..defaults
-            };
-            let client = self.client(router, &options)?;
-            import::seed(&client, &self.seed, &self.parameters).await?;
+        if !self.seed.is_empty() {
+            let client = self.importing_client()?;
+            import::seed(
+                &client,
+                &self.seed,
+                &self.parameters,
+                self.skips_invalid_items,
+            )
+            .await?;
         }
         Ok(())
+    }
+
+    /// It waits long, because a busy machine must not fail the start.
+    fn importing_client(&self) -> Result<Client, Failure> {
+        let defaults = client::Options::default();
+        let options = client::Options {
+            data_timeout: defaults.admin_timeout,
+            ..defaults
+        };
+        let router = self.routers.first();
+        self.client(
+            router.ok_or_else(|| Failure::new("there is no router"))?,
+            &options,
+        )
     }
 
     /// Keeps `/health/ready` from succeeding before the data is there.
@@ -388,7 +431,7 @@ fn default_backup_store(directory: Option<&Path>) -> Arc<dyn Store> {
 
 /// Opens the embedded coordination store in a data directory.
 async fn embedded(data: &Path, flag: &str) -> Result<Arc<dyn Connect>, Failure> {
-    let path = data.join("coordination");
+    let path = data.join(directory::COORDINATION);
     let shown = path.display();
     let owned = path.clone();
     let opened = tokio::task::spawn_blocking(move || Embedded::open(owned)).await;

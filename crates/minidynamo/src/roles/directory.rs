@@ -19,6 +19,8 @@ use crate::failure::Failure;
 
 /// Prefix of the names of temporary directories.
 const PREFIX: &str = "minidynamo-dev-data-";
+/// The name of the embedded coordination store.
+pub(super) const COORDINATION: &str = "coordination";
 
 pub(super) enum Directory {
     /// Chosen by the user. It is kept.

@@ -13,6 +13,7 @@ use router::{DynamoDb, Sources};
 use super::dev;
 use super::plan::{Data, FREE_BYTES_FOR_TESTS, Plan};
 use super::security::Security;
+use super::takeover::Takeover;
 use super::{directory, ports};
 use crate::config::defaults::FREE_PORT;
 use crate::config::local::Args;
@@ -41,6 +42,7 @@ pub fn run(args: &Args, doubts: Vec<String>) -> Result<(), Failure> {
         level,
         seed: args.seed.clone(),
         parameters: args.parameter.clone(),
+        skips_invalid_items: args.skip_invalid_items,
         replaces_jar: args.jar.is_some(),
         zookeeper: None,
         listen: FREE_PORT,
@@ -91,7 +93,8 @@ pub fn run(args: &Args, doubts: Vec<String>) -> Result<(), Failure> {
             ..Tuning::default()
         },
     };
-    dev::serve(plan, args.log.clone(), doubts, FREE_PORT)
+    let takeover = Takeover::of(args, &plan.data);
+    dev::serve(plan, takeover, args.log.clone(), doubts, FREE_PORT)
 }
 
 fn data(args: &Args) -> Result<Data, Failure> {
@@ -115,14 +118,6 @@ fn data(args: &Args) -> Result<Data, Failure> {
 /// Refuses a directory with tables that `local` would not show.
 fn check_directory(path: &Path) -> Result<(), Failure> {
     let shown = path.display();
-    let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
-    let mut names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
-    if let Some(name) = names.find(|name| is_of_dynamodb_local(name)) {
-        return Err(Failure::usage(format!(
-            "{shown} holds {name:?}, a database of DynamoDB Local, which Mini-DynamoDB can't read: choose \
-             another -dbPath, and copy the tables with a tool such as dynamodump"
-        )));
-    }
     if directory::node(path, 2).is_dir() {
         return Err(Failure::usage(format!(
             "{shown} has the data of several data nodes: start that with `minidynamo dev`, or choose \
@@ -130,12 +125,6 @@ fn check_directory(path: &Path) -> Result<(), Failure> {
         )));
     }
     Ok(())
-}
-
-/// DynamoDB Local has one file for all clients, or one named `KEY_REGION.db` for each.
-fn is_of_dynamodb_local(file: &str) -> bool {
-    let name = file.strip_suffix(".db");
-    name.is_some_and(|name| name == "shared-local-instance" || name.contains('_'))
 }
 
 /// Finds a problem with the port before a directory is created for it.
@@ -160,14 +149,7 @@ mod tests {
 
     #[test]
     fn only_directories_with_tables_that_would_be_missing_are_refused() {
-        for (entry, is_refused) in [
-            ("shared-local-instance.db", true),
-            ("AKIDEXAMPLE_us-east-1.db", true),
-            ("node-2", true),
-            ("node-1", false),
-            ("app.db", false),
-            ("my_notes.txt", false),
-        ] {
+        for (entry, is_refused) in [("node-2", true), ("node-1", false)] {
             let directory = tempfile::tempdir().unwrap();
             std::fs::create_dir(directory.path().join(entry)).unwrap();
             assert_eq!(

@@ -28,6 +28,7 @@ pub(super) const FREE_BYTES_FOR_TESTS: u64 = 64 << 20;
 const FREE_BYTES_ON_LAPTOP: u64 = 1 << 30;
 
 /// The cluster to start.
+#[derive(Clone)]
 pub(super) struct Plan {
     pub(super) nodes: u32,
     pub(super) routers: u32,
@@ -37,6 +38,8 @@ pub(super) struct Plan {
     /// What to import if the database has no tables.
     pub(super) seed: Vec<PathBuf>,
     pub(super) parameters: Vec<String>,
+    /// See [`transfer::Options::skips_invalid_items`].
+    pub(super) skips_invalid_items: bool,
     /// Whether it was started with the command line of DynamoDB Local's jar.
     pub(super) replaces_jar: bool,
     pub(super) zookeeper: Option<Arc<Sessions>>,
@@ -67,6 +70,7 @@ pub(super) struct Plan {
 }
 
 /// Where a cluster keeps its data.
+#[derive(Clone)]
 pub(super) enum Data {
     /// In the directory that `flag` has named.
     Directory {
@@ -132,6 +136,7 @@ impl Plan {
             level,
             seed: settings.seed.clone().unwrap_or_default(),
             parameters: settings.parameter.clone().unwrap_or_default(),
+            skips_invalid_items: false,
             replaces_jar: false,
             zookeeper: hosts.map(sessions).transpose()?,
             listen,

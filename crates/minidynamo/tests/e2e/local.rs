@@ -15,7 +15,7 @@ use crate::support::{Directory, Http, Output, Process, binary, eventually, free_
 const WITHIN: Duration = Duration::from_secs(30);
 
 /// Describes `minidynamo local`, with `folder` as its working and its temporary directory.
-fn local(directory: &Directory, folder: &Path, flags: &str) -> Process {
+pub(crate) fn local(directory: &Directory, folder: &Path, flags: &str) -> Process {
     fs::create_dir_all(folder).unwrap();
     let folder = folder.to_str().unwrap();
     Process::new(

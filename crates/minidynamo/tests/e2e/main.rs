@@ -61,6 +61,7 @@ mod streams;
 mod support;
 mod sync;
 mod tables;
+mod takeover;
 mod terminal;
 mod three_machines;
 mod transaction_edges;

@@ -21,6 +21,8 @@ const MAX_BYTES: usize = 4 << 20;
 pub(super) struct Import<'a> {
     client: &'a Client,
     is_dry: bool,
+    /// Whether streams begin after the items, and so don't record them.
+    pub(super) enables_streams_last: bool,
     pub(super) tables: BTreeMap<String, Table>,
     /// The tables that this import has created.
     pub(super) created: Vec<String>,
@@ -32,8 +34,8 @@ pub(super) struct Import<'a> {
     pub(super) warnings: Vec<String>,
     /// The number of lines whose items are all written.
     pub(super) done: u64,
-    /// Whether an error in a template has ended the import.
-    pub(super) has_bad_template: bool,
+    /// Whether an input that is checked first, such as a template, has ended the import.
+    pub(super) has_failed_check: bool,
     secrets: Secrets,
 }
 
@@ -84,6 +86,7 @@ impl<'a> Import<'a> {
         Self {
             client,
             is_dry,
+            enables_streams_last: false,
             tables: BTreeMap::new(),
             created: Vec::new(),
             triggers: Vec::new(),
@@ -91,7 +94,7 @@ impl<'a> Import<'a> {
             missing: None,
             warnings: Vec::new(),
             done: 0,
-            has_bad_template: false,
+            has_failed_check: false,
             secrets: Secrets::default(),
         }
     }
@@ -130,6 +133,9 @@ impl<'a> Import<'a> {
         for (name, table) in self.tables.iter().filter(|_| !self.is_dry) {
             for definition in &table.definitions {
                 tables::add_global_indexes(self.client, name, definition).await?;
+                if self.enables_streams_last {
+                    tables::enable_stream(self.client, name, definition).await?;
+                }
             }
         }
         for trigger in self.triggers.iter().filter(|_| !self.is_dry) {
@@ -172,7 +178,7 @@ impl<'a> Import<'a> {
                 Some(Event::End(Ok(()))) => return Ok(()),
                 Some(Event::End(Err(error))) => {
                     self.done = self.done.min(error.restart.unwrap_or(u64::MAX));
-                    self.has_bad_template = error.is_in_template;
+                    self.has_failed_check = error.is_checked_first;
                     return Err(Failure::usage(error.message));
                 }
                 None => {}
@@ -212,10 +218,10 @@ impl<'a> Import<'a> {
         })
     }
 
-    /// Checks all that templates define, and then creates their missing tables.
+    /// Checks all that templates or a database define, and then creates their missing tables.
     async fn deploy(&mut self, application: Application, skip: u64) -> Result<(), Failure> {
         self.secrets.extend(application.secrets.clone());
-        check(&application).inspect_err(|_| self.has_bad_template = true)?;
+        check(&application).inspect_err(|_| self.has_failed_check = true)?;
         self.triggers.extend(application.triggers);
         for (name, mut definition, at) in application.tables {
             let recovery = tables::take_recovery(&mut definition);
@@ -264,7 +270,8 @@ impl<'a> Import<'a> {
             }
             Err(_) if self.is_dry => definition.table.clone(),
             Err(_) => {
-                let is_new = tables::create(client, &name, &definition).await;
+                let is_new =
+                    tables::create(client, &name, &definition, !self.enables_streams_last).await;
                 let is_new = is_new.map_err(|failure| write::located(at, failure))?;
                 self.created.extend(is_new.then(|| name.clone()));
                 let described = tables::describe(client, &name).await?;

@@ -15,6 +15,7 @@ pub(crate) async fn seed(
     client: &Client,
     paths: &[PathBuf],
     parameters: &[String],
+    skips_invalid_items: bool,
 ) -> Result<(), Failure> {
     let parameters = super::parameters(parameters)?;
     if !client.list_tables().await?.tables.is_empty() {
@@ -25,6 +26,7 @@ pub(crate) async fn seed(
     let options = Options {
         names_from_files: true,
         parameters,
+        skips_invalid_items,
         ..Options::default()
     };
     let mut import = Import::new(client, false);

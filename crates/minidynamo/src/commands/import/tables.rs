@@ -53,9 +53,13 @@ pub(super) async fn create(
     client: &Client,
     table: &str,
     definition: &Definition,
+    with_stream: bool,
 ) -> Result<bool, Failure> {
-    let request = creation(table, definition).to_string();
-    match client.dynamodb("CreateTable", &request).await {
+    let mut request = creation(table, definition);
+    if !with_stream {
+        request[STREAM] = Value::Null;
+    }
+    match client.dynamodb("CreateTable", &request.to_string()).await {
         Err(error) if error.reason() == Some(Reason::TableAlreadyExists) => Ok(false),
         created => Ok(created.map(|_| true)?),
     }
@@ -214,6 +218,19 @@ pub(super) async fn enable_expiry(
 fn expiry_request(table: &str, attribute: &str) -> Value {
     let wanted = json!({ "AttributeName": attribute, "Enabled": true });
     json!({ "TableName": table, "TimeToLiveSpecification": wanted })
+}
+
+/// Turns the stream on, if the definition has one.
+pub(super) async fn enable_stream(
+    client: &Client,
+    table: &str,
+    definition: &Value,
+) -> Result<(), Failure> {
+    if definition[STREAM]["StreamEnabled"] == true {
+        let request = json!({ "TableName": table, STREAM: definition[STREAM] });
+        execute(client, "UpdateTable", &request).await?;
+    }
+    Ok(())
 }
 
 /// Removes the settings of point-in-time restore from a definition. Returns them if it is on.

@@ -13,6 +13,7 @@ import select
 import shutil
 import signal
 import socket
+import sqlite3
 import subprocess
 import sys
 import tempfile
@@ -22,7 +23,8 @@ SKIPPED = 77
 UNSHARE = ["setpriv", "--pdeathsig", "KILL", "unshare", "--map-root-user", "--net", "--pid", "--kill-child"]
 BINARY = os.path.abspath(sys.argv[1])
 HERE = Path(__file__).resolve().parent
-DOCKERFILE = HERE.parents[4] / "deploy/Dockerfile"
+ROOT = HERE.parents[4]
+DOCKERFILE = ROOT / "deploy/Dockerfile"
 LOCAL = [BINARY, "local", "-inMemory"]
 DEV = [BINARY, "dev", "--nodes", "1"]
 # A container's address in its network. It is on the namespace's own loopback device.
@@ -163,6 +165,21 @@ def an_unfit_directory_is_named_and_needs_no_repair():
         assert done.returncode == 1 and cause in done.stderr and "repair" not in done.stderr, done
 
 
+def the_guide_brings_the_tables_of_a_volume(root, entry_point, container):
+    guide = (ROOT / "docs/testing/from-dynamodb-local.md").read_text()
+    [command] = re.findall(r"command: (.*)", guide)
+    [mount] = re.findall(r'volumes: \["tables:(.*)"\]', guide)
+    volume = Path(f"{root}{mount}")
+    shutil.rmtree(volume)
+    volume.mkdir()
+    with contextlib.closing(sqlite3.connect(volume / "shared-local-instance.db")) as file:
+        file.executescript((ROOT / "crates/transfer/src/dynamodb_local/sample.sql").read_text())
+    with running([*entry_point, *command.split()], **container) as process:
+        first, second = re.findall(r"copied table .*", guide)
+        assert first in read_until(process.stderr.fileno(), second)
+        assert call(OUTER, "Scan", {"TableName": "orders"})["Count"] == 2
+
+
 def the_image_takes_the_commands_of_dynamodb_local():
     """Builds what the stage `local` adds to Debian, in a folder."""
     stages = re.split(r"(?m)^FROM ", DOCKERFILE.read_text())
@@ -193,6 +210,7 @@ def the_image_takes_the_commands_of_dynamodb_local():
         assert call(OUTER, "ListTables", {})["TableNames"] == ["things"]
     with running([BINARY, "-jar", "DynamoDBLocal.jar", "-inMemory"], of_rust):
         assert listens("127.0.0.1") and not listens(OUTER)
+    the_guide_brings_the_tables_of_a_volume(root, entry_point, container)
 
 
 def main():

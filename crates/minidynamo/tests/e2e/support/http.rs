@@ -43,8 +43,12 @@ impl Http {
     pub(crate) async fn send(&self, operation: &str, request: &Value, headers: &str) -> TcpStream {
         let body = request.to_string();
         let mut stream = TcpStream::connect(&self.0).await.unwrap();
+        let service = match operation {
+            "DescribeStream" | "GetShardIterator" | "GetRecords" => "DynamoDBStreams",
+            _ => "DynamoDB",
+        };
         let head = format!(
-            "POST / HTTP/1.1\r\nHost: {}\r\nX-Amz-Target: DynamoDB_20120810.{operation}\r\n\
+            "POST / HTTP/1.1\r\nHost: {}\r\nX-Amz-Target: {service}_20120810.{operation}\r\n\
              Content-Type: application/x-amz-json-1.0\r\nContent-Length: {}\r\n\
              Connection: close\r\n{headers}\r\n",
             self.0,

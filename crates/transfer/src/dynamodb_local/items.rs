@@ -1,0 +1,143 @@
+//! The items of one table, and what DynamoDB would say about them.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use items::Kind;
+use rusqlite::Connection;
+
+use super::definitions::{text, visit_rows};
+use crate::definition::{Definition, list};
+use crate::item::{self, Item};
+use crate::json;
+use crate::schema::Schema;
+
+/// Further items of a table that are left out are only counted.
+const MAX_NAMED_ITEMS: u64 = 100;
+/// A message shows this many characters of a key's value.
+const MAX_SHOWN_CHARACTERS: usize = 200;
+
+pub(super) struct Table {
+    /// Its name in the file.
+    name: String,
+    /// The table that gets its items.
+    pub(super) target: String,
+    pub(super) definition: Definition,
+    schema: Schema,
+    /// The sort keys of its local indexes.
+    local_keys: Vec<String>,
+}
+
+impl Table {
+    pub(super) fn new(name: String, target: String, definition: Definition) -> Self {
+        let local = list(&definition.table["LocalSecondaryIndexes"]);
+        let local_keys = local.filter_map(|it| it["KeySchema"][1]["AttributeName"].as_str());
+        Self {
+            name,
+            target,
+            schema: Schema::of(&definition.table),
+            local_keys: local_keys.map(str::to_owned).collect(),
+            definition,
+        }
+    }
+
+    /// Visits the JSON of each row, in the order of their writing. So of two rows with one key, the
+    /// later one stays.
+    pub(super) fn visit(
+        &self,
+        database: &Connection,
+        mut visit: impl FnMut(&str) -> Result<(), String>,
+    ) -> Result<(), String> {
+        let name = self.name.replace('"', "\"\"");
+        let query = format!("SELECT ObjectJSON FROM \"{name}\" NOT INDEXED");
+        let mut number = 0_u64;
+        visit_rows(database, &query, |row| {
+            number += 1;
+            let json = text(row, "ObjectJSON").filter(|it| json::check(it).is_ok());
+            let name = self.name.escape_debug();
+            let damaged = || format!("it is damaged (row {number} of table {name} is no JSON)");
+            visit(json.ok_or_else(damaged)?.trim())
+        })
+    }
+
+    /// Fails if DynamoDB would refuse the item. A global index may have come after it, and only
+    /// leaves out what does not fit.
+    pub(super) fn item(&self, json: &str) -> Result<Item, String> {
+        let item = Item::parse_typed(json)?;
+        self.schema.key_of(&item)?;
+        for name in &self.local_keys {
+            self.schema.check_local_key(&item, name)?;
+        }
+        Ok(item)
+    }
+
+    /// Names an item by its key.
+    pub(super) fn name_of(&self, json: &str) -> String {
+        let keys = self.schema.keys.iter().filter_map(|(name, _)| {
+            let value = json::member(json, name)?;
+            let value = format!("{value:.MAX_SHOWN_CHARACTERS$}").replace(char::is_control, " ");
+            Some(format!("{}:{value}", json::quote(name)))
+        });
+        let key = keys.collect::<Vec<_>>().join(",");
+        format!("table {}, item {{{key}}}", self.name.escape_debug())
+    }
+
+    /// Reads all items, and returns the warnings about them.
+    pub(super) fn check(
+        &self,
+        database: &Connection,
+        skips_invalid: bool,
+    ) -> Result<Vec<String>, String> {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH);
+        let now = now.unwrap_or_default().as_secs();
+        let mut warnings = Vec::new();
+        let mut valid = 0_u64;
+        let mut invalid = 0;
+        let mut expired = 0;
+        self.visit(database, |json| {
+            match self.item(json) {
+                Ok(item) => {
+                    valid += 1;
+                    expired += u64::from(self.has_expired(&item, now));
+                }
+                Err(problem) if skips_invalid => {
+                    invalid += 1;
+                    if invalid <= MAX_NAMED_ITEMS {
+                        let problem = problem.replace(char::is_control, " ");
+                        warnings.push(format!("{} is left out: {problem}", self.name_of(json)));
+                    }
+                }
+                Err(problem) => {
+                    return Err(format!(
+                        "{}: {problem}. DynamoDB would refuse this item. To go on without such \
+                         items, add --skip-invalid-items",
+                        self.name_of(json)
+                    ));
+                }
+            }
+            Ok(())
+        })?;
+        let name = self.name.escape_debug();
+        if invalid > MAX_NAMED_ITEMS {
+            warnings.push(format!("table {name}: {invalid} items are left out in all"));
+        }
+        if let Some(attribute) = self.definition.expiry.as_ref().filter(|_| expired > 0) {
+            warnings.push(format!(
+                "table {name}: TTL will delete {expired} of its {valid} items, because their \
+                 time in {} has passed",
+                json::quote(attribute)
+            ));
+        }
+        Ok(warnings)
+    }
+
+    fn has_expired(&self, item: &Item, now: u64) -> bool {
+        let expiry = || {
+            let value = json::member(&item.json, self.definition.expiry.as_ref()?)?;
+            let (Kind::N, content) = item::typed(value)? else {
+                return None;
+            };
+            model::features::expiry_of(&json::string(content)?.parse().ok()?, now)
+        };
+        expiry().is_some_and(|it| it <= now)
+    }
+}
