@@ -44,7 +44,8 @@
 //! * Everything that [`Log::open`] returns is durable, even if it was only in the page cache
 //!   before. Recovery copies the part of the log that is not known to be synced into a new segment,
 //!   syncs it, and then renames it into place.
-//! * Disk usage is limited to about three times what the groups need, plus a few segments.
+//! * Disk usage is limited to about three times what the groups need, plus a few segments. It
+//!   can reach four times while large batches follow many small records.
 //!
 //! # Space
 //!

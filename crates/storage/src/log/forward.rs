@@ -12,6 +12,10 @@
 //!
 //! A portion is four times as large as its batch, and at least 64 KiB. When a segment is copied, at
 //! most a third of the log is needed, so each copied byte frees more space than it takes.
+//!
+//! The batch waits while its portion is read, and an old segment may have left the operating system's
+//! cache. Thousands of small records would then take half a second. So a portion also has a limited
+//! number of reads, until the log exceeds its limit by the needed records and two more segments.
 
 use model::ShardId;
 
@@ -37,11 +41,21 @@ pub(super) struct Collector {
 pub(super) struct Portion<'a> {
     pub(super) builder: &'a mut super::batch::Builder,
     pub(super) left: u64,
+    /// How many more records may be read. `None`: any number.
+    pub(super) reads_left: Option<usize>,
 }
 
 impl Portion<'_> {
     fn spend(&mut self, bytes: u64) {
         self.left = self.left.saturating_sub(bytes);
+    }
+
+    fn note_read(&mut self, bytes: u64) {
+        self.spend(bytes);
+        self.reads_left = self.reads_left.map(|it| it.saturating_sub(1));
+        if self.reads_left == Some(0) {
+            self.left = 0;
+        }
     }
 
     fn state(&mut self, id: ShardId, group: &Group) {
@@ -61,11 +75,21 @@ impl Portion<'_> {
     }
 }
 
+/// The size of the segments above which the log copies.
+fn limit(index: &Index, segment_bytes: u64) -> u64 {
+    3 * index.live_bytes() + 3 * segment_bytes
+}
+
 impl Collector {
     pub(super) fn start(index: &Index, active: u64, segment_bytes: u64) -> Option<Self> {
         let segment = index.oldest_needed().filter(|oldest| *oldest < active)?;
-        let bound = 3 * index.live_bytes() + 3 * segment_bytes;
-        (index.bytes_from(segment) > bound).then(|| Self::of(index, segment))
+        (index.bytes_from(segment) > limit(index, segment_bytes)).then(|| Self::of(index, segment))
+    }
+
+    /// Whether the copying has fallen so far behind that space matters more than the batch's delay.
+    pub(super) fn is_urgent(&self, index: &Index, segment_bytes: u64) -> bool {
+        let slack = index.live_bytes() + 2 * segment_bytes;
+        index.bytes_from(self.segment) > limit(index, segment_bytes) + slack
     }
 
     /// For the oldest segment that is needed.
@@ -132,7 +156,7 @@ impl Collector {
             }
             run.extend(read_entries(segment, extent.place, first..end)?);
             run_bytes += extent.place.len as usize;
-            portion.spend(u64::from(extent.place.len));
+            portion.note_read(u64::from(extent.place.len));
             self.from = end;
             if portion.left == 0 && position < count {
                 portion.entries(id, &mut run);

@@ -20,6 +20,8 @@ use super::{LogError, LogStats, Record};
 /// The minimum and maximum of copied data per batch, in bytes.
 const MIN_PORTION: u64 = 64 << 10;
 pub(super) const MAX_PORTION: u64 = 4 << 20;
+/// A portion may read so many records, or four for each record of a larger batch.
+const PORTION_READS: usize = 64;
 
 /// The log of a node. It has a single writer. See the [module](super) for its guarantees.
 pub struct Log {
@@ -68,7 +70,7 @@ impl Log {
     ) -> Result<(), LogError> {
         self.builder.clear();
         // Copied records come first, because they describe the state before the batch.
-        self.forward(bytes)?;
+        self.forward(bytes, records.len())?;
         for record in records {
             self.builder.push(record);
         }
@@ -99,8 +101,8 @@ impl Log {
     }
 
     /// Adds a portion of copied records to the current batch. `batch_bytes` is the size of the
-    /// batch's other content.
-    fn forward(&mut self, batch_bytes: u64) -> Result<(), LogError> {
+    /// batch's other content, which has so many `records`.
+    fn forward(&mut self, batch_bytes: u64, records: usize) -> Result<(), LogError> {
         let segment_bytes = self.files.options.segment_bytes;
         let index = self.index.read();
         if self.collector.is_none() {
@@ -111,9 +113,11 @@ impl Log {
         };
         let before = self.builder.len();
         let portion = (batch_bytes * 4).clamp(MIN_PORTION, MAX_PORTION);
+        let delays_records = records > 0 && !collector.is_urgent(&index, segment_bytes);
         let mut portion = Portion {
             builder: &mut self.builder,
             left: portion.min(segment_bytes / 4),
+            reads_left: delays_records.then(|| PORTION_READS.max(4 * records)),
         };
         if collector.copy(&index, &mut portion)? {
             self.collector = None;

@@ -157,6 +157,40 @@ fn an_idle_group_pins_no_segment_and_is_never_lost() {
 }
 
 #[test]
+fn a_large_batch_waits_for_few_small_records_unless_the_log_grows_too_much() {
+    const SEGMENT: u64 = 256 << 10;
+    const PAYLOAD: [u8; 100] = [7; 100];
+    for (batch_bytes, is_urgent) in [(16 << 10, false), (200 << 10, true)] {
+        let options = LogOptions {
+            segment_bytes: SEGMENT,
+            ..small()
+        };
+        let (mut log, _) = Log::open(Arc::new(SimDisk::new()), dir(), options).unwrap();
+        let small = (1..=1000).map(|index| append(group(1), index, 1, 1, &PAYLOAD));
+        log.write(&small.collect::<Vec<_>>()).unwrap();
+        let needed = log.stats().live_bytes;
+        let mut busy = Busy { next: 1, keep: 1 };
+        let mut largest_portion = 0;
+        while log.stats().forwarded_bytes < 1000 * PAYLOAD.len() as u64 {
+            let before = log.stats().forwarded_bytes;
+            log.write(&busy.batch(batch_bytes)).unwrap();
+            let stats = log.stats();
+            largest_portion = largest_portion.max(stats.forwarded_bytes - before);
+            assert!(
+                stats.disk_bytes <= 4 * stats.live_bytes + 10 * SEGMENT,
+                "{stats:?}"
+            );
+        }
+        let of_64_records = 64 * needed / 1000;
+        assert_eq!(
+            largest_portion > of_64_records,
+            is_urgent,
+            "{largest_portion}"
+        );
+    }
+}
+
+#[test]
 fn a_lagging_group_is_carried_along_in_portions() {
     let disk = SimDisk::new();
     let (mut log, mut model) = open(&disk).unwrap();
