@@ -67,6 +67,7 @@ pub(crate) fn read(
         return Ok(0);
     };
     let columns = columns(&row, types, &schema).map_err(|text| Problem::at(line, text))?;
+    let has_padded_headings = row.iter().skip(1).any(|it| it.starts_with(b" "));
     let mut guesses = Guesses::new(&columns);
     while let Some(line) = next(&mut reader, &mut row)? {
         guesses.add(&row);
@@ -75,7 +76,7 @@ pub(crate) fn read(
             if is_misquoted {
                 return Err(Problem::at(line, MISQUOTED));
             }
-            if is_padded(&row, &columns) {
+            if is_padded(&row, &columns, has_padded_headings) {
                 to.warn_once(line, PADDED);
             }
             let item = item_of(&row, &columns).map_err(|text| Problem::at(line, text))?;
@@ -215,10 +216,12 @@ fn with_type(cell: &str) -> Option<(&str, Kind)> {
     Some((name, Kind::from_name(kind)?))
 }
 
-/// Whether a blank follows each delimiter, and one of them begins a string.
-fn is_padded(row: &ByteRecord, columns: &[Column]) -> bool {
-    row.iter().skip(1).all(|cell| cell.starts_with(b" "))
-        && columns.iter().skip(1).any(|it| it.kind == Kind::S)
+/// Whether a blank follows each delimiter, and one of them begins a string. Before a quoted cell
+/// there is none, so the headings tell too.
+fn is_padded(row: &ByteRecord, columns: &[Column], has_padded_headings: bool) -> bool {
+    let mut cells = row.iter().zip(columns).skip(1);
+    (has_padded_headings || row.iter().skip(1).all(|cell| cell.starts_with(b" ")))
+        && cells.any(|(cell, column)| column.kind == Kind::S && cell.starts_with(b" "))
 }
 
 /// The row in DynamoDB's JSON.

@@ -282,6 +282,7 @@ fn csv_has_any_delimiter_and_the_given_types() {
         ("id,m\na,b", Kind::S, "column `n`, for --types"),
         ("ID,n\na,b", Kind::S, "but has `ID`, `n`"),
         ("id, n\na, b", Kind::S, "warning t"),
+        ("id, m, n\na,\"c\", b", Kind::S, "warning t"),
         (
             "id (S);n (S);m (NS)\na;b;{ 1, 2 }",
             Kind::S,

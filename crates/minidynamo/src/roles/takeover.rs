@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use api::symptoms::lacks_room;
-use client::Client;
+use client::{Client, Reason};
 use datanode::{RealStorage, Storage as _};
 use serde::{Deserialize, Serialize};
 use transfer::dynamodb_local::checksum;
@@ -80,21 +80,23 @@ impl Takeover {
             }
             return Ok(());
         }
-        let copied = match self.choose() {
-            Ok(Some(name)) => self.copy(&name, plan).await,
+        let chosen = self.choose();
+        let copied = match &chosen {
+            Ok(Some(name)) => self.copy(name, plan).await,
             Ok(None) => Ok(()),
-            Err(failure) => Err(failure),
+            Err(failure) => Err(failure.clone()),
         };
         // A complete copy that could not move up must not be left beside a new database.
         self.finish().map_err(|error| self.unusable(&error))?;
         match copied {
             Err(failure) if !self.search.is_asked_for() => {
                 warn(&failure.message.replace(char::is_control, " "));
+                let name = chosen.ok().flatten().unwrap_or_else(|| "FILE".into());
                 warn(&format!(
-                    "nothing was copied, and no later start copies into {}. Remove the cause, and \
-                     use {}",
+                    "nothing was copied, and no later start copies into {}. So apply any advice \
+                     above to {}",
                     self.data.display(),
-                    self.import_command()
+                    self.import_command(&name)
                 ));
                 Ok(())
             }
@@ -114,12 +116,14 @@ impl Takeover {
     }
 
     /// Without the router, the command might reach another database on this machine.
-    fn import_command(&self) -> String {
+    fn import_command(&self, name: &Path) -> String {
         let port = match self.port {
             0 => "PORT".to_owned(),
             port => port.to_string(),
         };
-        format!("`minidynamo --router 127.0.0.1:{port} import ./FILE`")
+        let file = self.search.folder.join(name);
+        let file = file.to_string_lossy().replace('\'', r"'\''");
+        format!("`minidynamo --router 127.0.0.1:{port} import '{file}'`")
     }
 
     fn has_data(&self) -> io::Result<bool> {
@@ -142,7 +146,11 @@ impl Takeover {
                 failure = lack_of_space(client) => Err(failure),
             }
         };
-        let lines = dev::work_on(without_clients(plan, partial.clone()), copy).await?;
+        let copied = dev::work_on(without_clients(plan, partial.clone()), copy).await;
+        let lines = copied.map_err(|failure| {
+            let is_full = failure.reason == Reason::StorageFull.as_str();
+            if is_full { no_room() } else { failure }
+        })?;
         // After the rename, a kill would lose these lines for good.
         for line in lines {
             output::remark(&line);
@@ -161,7 +169,10 @@ impl Takeover {
         };
         complete().map_err(|error| self.unusable(&error))?;
         if !plan.seed.is_empty() {
-            warn("--seed is imported only if that file has no tables");
+            warn(&format!(
+                "--seed is ignored, unless {} has no tables",
+                file.display()
+            ));
         }
         Ok(())
     }
@@ -216,7 +227,7 @@ impl Takeover {
             Ok(_) => vec![format!(
                 "{shown} has changed since it was copied, and those changes are not here. \
                  To write its items over these ones, use {}",
-                self.import_command()
+                self.import_command(Path::new(&record.file))
             )],
             // The user no longer needs it.
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
@@ -235,7 +246,7 @@ impl Takeover {
                 "{} is not copied, because {data} already has a database. To add its tables, \
                  use {}",
                 self.search.folder.join(name).display(),
-                self.import_command()
+                self.import_command(name)
             )
         };
         match self.search.files() {
@@ -267,10 +278,14 @@ async fn lack_of_space(client: &Client) -> Failure {
     loop {
         tokio::time::sleep(Duration::from_secs(1)).await;
         let nodes = client.status().await.map(|it| it.nodes).unwrap_or_default();
-        if let Some(node) = nodes.iter().find(|it| lacks_room(&it.trouble)) {
-            return Failure::new(format!("the copy does not fit: {}", node.trouble));
+        if nodes.iter().any(|it| lacks_room(&it.trouble)) {
+            return no_room();
         }
     }
+}
+
+fn no_room() -> Failure {
+    Failure::new("the disk of the data directory has no room for the copy: free some space")
 }
 
 fn sync(folder: &Path) -> io::Result<()> {
