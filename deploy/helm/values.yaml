@@ -123,7 +123,7 @@ zookeeper:
     # Transactions over several shards fill ZooKeeper's log, which is purged each hour. It needs
     #   1 GB + (3,600 × transactions a second + 1,000,000) × (600 + items × (20 + 3 × bytes of a key)) bytes.
     # With keys of 80 bytes, 10Gi is enough for 1,500 transactions of 3 items a second, or 500 of 10 items.
-    # To change it later, see docs/operating/kubernetes.md#growing.
+    # To change it later, see docs/operating/kubernetes-scaling.md#larger-volumes.
     size: 10Gi
     className: ""
   podAnnotations: {}

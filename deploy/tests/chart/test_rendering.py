@@ -309,7 +309,8 @@ def test_the_alerts_are_those_of_the_manual_and_off_by_default():
 
 
 def test_the_manuals_values_are_accepted():
-    blocks = re.findall("(?s)```yaml\n(.*?)```", (ROOT / "docs/operating/kubernetes.md").read_text())
+    pages = "".join(it.read_text() for it in sorted((ROOT / "docs/operating").glob("kubernetes*.md")))
+    blocks = re.findall("(?s)```yaml\n(.*?)```", pages)
     assert blocks
     for block in blocks:
         render(values=yaml.safe_load(block))

@@ -1,4 +1,4 @@
-"""Types the commands of docs/operating/kubernetes.md, and compares their output with the page."""
+"""Types the commands of the manual's pages on Kubernetes, and compares their output with the page."""
 
 import re
 import textwrap
@@ -8,7 +8,8 @@ from kubelet import say
 from machines import ROOT
 from recovery_page import has_line
 
-PAGE = (ROOT / "docs/operating/kubernetes.md").read_text()
+# All pages on Kubernetes as one text. The mark between them ends the last section of a page.
+PAGE = "\n##\n".join(it.read_text() for it in sorted((ROOT / "docs/operating").glob("kubernetes*.md")))
 SECURITY_PAGE = (ROOT / "docs/operating/security.md").read_text()
 # With these words, a step tells the reader to try again.
 REPEATS = re.compile(r"[Rr]epeat (this command|the command|it)|After two minutes")

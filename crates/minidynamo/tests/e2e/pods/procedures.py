@@ -1,4 +1,4 @@
-"""Follows the procedures of docs/operating/kubernetes.md from the page's text, beside writers."""
+"""Follows the procedures of the manual's pages on Kubernetes from their text, beside writers."""
 
 import contextlib
 import re
