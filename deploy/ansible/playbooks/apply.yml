@@ -145,7 +145,7 @@
       ansible.builtin.debug:
         msg: >-
           ZooKeeper has all its members again. If `minidynamo status` names shards without a majority, see
-          docs/operating/disaster-recovery.md#two-machines-are-lost. Then run this without rejoin_zookeeper.
+          docs/operating/lost-machines.md. Then run this without rejoin_zookeeper.
       when: md_plan.rejoins and not ansible_check_mode
       run_once: true
 

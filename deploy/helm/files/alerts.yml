@@ -41,7 +41,7 @@ groups:
         annotations:
           summary: A process is down
           description: "Start it, or replace it. The last line of its log is the reason."
-          manual: docs/operating/troubleshooting.md#a-data-node-is-down
+          manual: docs/operating/failing-processes.md#a-data-node-is-down
 
       # A pod without a node has no target, so only the routers notice that it is missing.
       - alert: MinidynamoNodeMissing
@@ -51,7 +51,7 @@ groups:
         annotations:
           summary: A data node is missing
           description: "`minidynamo status` names it. Start it, or mend its network. If it is gone for good, run `minidynamo forget-node`."
-          manual: docs/operating/troubleshooting.md#a-data-node-is-down
+          manual: docs/operating/failing-processes.md#a-data-node-is-down
 
       - alert: MinidynamoTablesInOneZone
         expr: max by (cluster, namespace) (minidynamo_tables_in_one_zone) > 0
@@ -86,7 +86,7 @@ groups:
         annotations:
           summary: A process is stuck, or was in the last 15 minutes
           description: "Its log names the part. Check its disk. If it has not restarted itself, `status` says why."
-          manual: docs/operating/troubleshooting.md#a-process-is-stuck
+          manual: docs/operating/failing-processes.md#a-process-is-stuck
 
       - alert: MinidynamoTaskPanicked
         expr: increase(minidynamo_task_panics_total[15m]) > 0
@@ -95,7 +95,7 @@ groups:
         annotations:
           summary: A background task has panicked
           description: "It has started again, and `status` names it. This is a bug: report it with the log."
-          manual: docs/operating/troubleshooting.md#a-process-panics
+          manual: docs/operating/failing-processes.md#a-process-panics
 
       - alert: MinidynamoProblem
         expr: minidynamo_problem == 1
@@ -112,7 +112,7 @@ groups:
         annotations:
           summary: Shards can't serve
           description: "`minidynamo status` names the shards. Start the data nodes that are down."
-          manual: docs/operating/troubleshooting.md#a-shard-that-has-lost-its-majority
+          manual: docs/operating/failing-shards.md#a-shard-that-has-lost-its-majority
 
       - alert: MinidynamoReplicasMissing
         expr: max by (cluster, namespace) (minidynamo_expected_replicas) > (sum by (cluster, namespace) (minidynamo_replicas{state!="stopped"}) or 0 * max by (cluster, namespace) (minidynamo_expected_replicas))
@@ -121,7 +121,7 @@ groups:
         annotations:
           summary: Replicas are missing
           description: "Start or replace the data nodes that are down. `minidynamo describe-table` shows why a replica has stopped."
-          manual: docs/operating/troubleshooting.md#a-data-node-is-down
+          manual: docs/operating/failing-processes.md#a-data-node-is-down
 
       - alert: MinidynamoReplacementStuck
         expr: max by (cluster, namespace) (minidynamo_moving_shards) > 0
@@ -138,7 +138,7 @@ groups:
         annotations:
           summary: Shards are too large
           description: "`minidynamo status` says why they can't split."
-          manual: docs/operating/troubleshooting.md#a-shard-that-cant-split
+          manual: docs/operating/failing-shards.md#a-shard-that-cant-split
 
       - alert: MinidynamoNoLeaderOrQuorum
         expr: sum by (cluster, namespace) (rate(minidynamo_requests_total{outcome=~"NO_.*"}[5m])) > 0
@@ -172,7 +172,7 @@ groups:
         annotations:
           summary: A disk is nearly full
           description: "Delete data, or add disk space or data nodes."
-          manual: docs/operating/troubleshooting.md#full-disks
+          manual: docs/operating/failing-disks.md#full-disks
 
       - alert: MinidynamoDiskFull
         expr: sum by (cluster, namespace) (rate(minidynamo_requests_total{outcome="STORAGE_FULL"}[5m])) > 0
@@ -181,7 +181,7 @@ groups:
         annotations:
           summary: A full disk refuses writes
           description: "`minidynamo status` names the node. Delete data, or add disk space."
-          manual: docs/operating/troubleshooting.md#full-disks
+          manual: docs/operating/failing-disks.md#full-disks
 
       - alert: MinidynamoDamageFound
         expr: increase(minidynamo_store_findings_total[1h]) > 0
@@ -189,7 +189,7 @@ groups:
         annotations:
           summary: A damaged file was found
           description: "The cluster repairs it, unless `minidynamo status` says that no sound copy runs. Check the disk, and replace it if this repeats."
-          manual: docs/operating/troubleshooting.md#damaged-files
+          manual: docs/operating/damaged-data.md#damaged-files
 
       - alert: MinidynamoDamageStays
         expr: minidynamo_store_damaged_files > 0
@@ -198,7 +198,7 @@ groups:
         annotations:
           summary: A damaged file is not repaired
           description: "`minidynamo status` names the file and its replicas."
-          manual: docs/operating/troubleshooting.md#damaged-files
+          manual: docs/operating/damaged-data.md#damaged-files
 
       - alert: MinidynamoWrongContent
         expr: minidynamo_wrong_replicas > 0 or increase(minidynamo_content_findings_total[1h]) > 0
@@ -206,7 +206,7 @@ groups:
         annotations:
           summary: A replica has failed the check of its content
           description: "The cluster replaces it if another replica passes the same check. `minidynamo status` says whether it still serves. Make a new backup afterwards."
-          manual: docs/operating/troubleshooting.md#wrong-content
+          manual: docs/operating/damaged-data.md#wrong-content
 
       - alert: MinidynamoFilesUnchecked
         expr: time() - (minidynamo_store_checked_timestamp_seconds > 0) > 15 * 86400
@@ -284,7 +284,7 @@ groups:
         annotations:
           summary: Point-in-time recovery is behind
           description: "A loss of all machines would cost over five minutes of writes. `minidynamo status` names what holds the history up, such as the backup store or an outage of ZooKeeper. If it names no cause, the store is too slow, or a large table's first copy is still running."
-          manual: docs/operating/troubleshooting.md#backups-are-late-or-fail
+          manual: docs/operating/failing-backups.md#backups-are-late-or-fail
 
       # Only routers report the lag, and only if a table has a history.
       - alert: MinidynamoHistoriesPaused
@@ -294,7 +294,7 @@ groups:
         annotations:
           summary: Point-in-time recovery pauses without ZooKeeper
           description: "Histories pause while no router reaches ZooKeeper, but clients keep writing. A loss of all machines would cost every write since the outage began, and about a minute before it. Bring ZooKeeper back, and the histories catch up."
-          manual: docs/operating/troubleshooting.md#when-zookeeper-fails
+          manual: docs/operating/failing-zookeeper.md
 
       - alert: MinidynamoBackupTrouble
         expr: max by (cluster, namespace) (minidynamo_backup_troubled_tables) > 0
@@ -319,7 +319,7 @@ groups:
         annotations:
           summary: A router can't use the backup store
           description: "Give this router the cluster's store and backup keys. The other routers do its backups meanwhile."
-          manual: docs/operating/troubleshooting.md#a-backup-store-that-is-refused
+          manual: docs/operating/failing-backups.md#a-backup-store-that-is-refused
 
       - alert: MinidynamoBackupKeyMissing
         expr: minidynamo_backup_key_missing == 1
@@ -328,7 +328,7 @@ groups:
         annotations:
           summary: A router lacks the active backup key
           description: "Copy the file of backup keys to this router. The label `key` has the missing key's id. If no router has the key, the shards keep their changes until `--change-log-space` is full, and then histories get a gap."
-          manual: docs/operating/backup-encryption.md#a-lost-key
+          manual: docs/operating/lost-backup-keys.md#a-lost-key
 
       - alert: MinidynamoBackupsLocked
         expr: max by (cluster, namespace) (minidynamo_backups_locked) > 0
@@ -337,7 +337,7 @@ groups:
         annotations:
           summary: Some backups or times can't be restored
           description: "They need a backup key that a router lacks, or plain files that it does not accept. `minidynamo backup list` names them, with the key or the setting to add."
-          manual: docs/operating/backup-encryption.md#locked-backups
+          manual: docs/operating/lost-backup-keys.md#locked-backups
 
       - alert: MinidynamoBackupKeyWaiting
         expr: max by (cluster, namespace) (minidynamo_backup_key_waiting) == 1
@@ -379,7 +379,7 @@ groups:
         annotations:
           summary: A clock is wrong
           description: "Set the node's clock. `minidynamo status` says how far it is off."
-          manual: docs/operating/troubleshooting.md#clocks
+          manual: docs/operating/failing-processes.md#clocks
 
       - alert: MinidynamoManyElections
         expr: changes(minidynamo_raft_terms[15m]) > 10
@@ -431,7 +431,7 @@ groups:
         annotations:
           summary: A process can't reach ZooKeeper
           description: "Check ZooKeeper's servers, and the network to them."
-          manual: docs/operating/troubleshooting.md#when-zookeeper-fails
+          manual: docs/operating/failing-zookeeper.md
 
       - alert: MinidynamoZooKeeperServerDown
         expr: max by (cluster, namespace) (minidynamo_zookeeper_servers_down) > 0
@@ -440,7 +440,7 @@ groups:
         annotations:
           summary: A ZooKeeper server is down
           description: "`minidynamo status` names it. Start it, or replace it."
-          manual: docs/operating/disaster-recovery.md#one-machine-is-lost
+          manual: docs/operating/replacing-a-machine.md
 
       - alert: MinidynamoZooKeeperCertificateExpires
         expr: min by (cluster, namespace) (minidynamo_zookeeper_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
@@ -449,7 +449,7 @@ groups:
         annotations:
           summary: ZooKeeper's certificate expires within 30 days
           description: "Once it has expired, no process can connect to ZooKeeper. Renew it, and restart ZooKeeper's servers in turn."
-          manual: docs/operating/security.md#renewing-certificates
+          manual: docs/operating/certificates.md#renewing-certificates
 
       - alert: MinidynamoSessionsExpire
         expr: increase(minidynamo_zookeeper_sessions_total[1h]) > 3
@@ -482,7 +482,7 @@ groups:
         annotations:
           summary: Tables are missing in ZooKeeper
           description: "Their replicas are in quarantine: they keep their data, but serve nothing. `minidynamo status` reports them. After `recover-shard`, the old shard's replicas are in quarantine too, until the new shard has all its replicas."
-          manual: docs/operating/troubleshooting.md#quarantine
+          manual: docs/operating/lost-zookeeper-data.md#quarantine
 
       - alert: MinidynamoSyncBehind
         expr: minidynamo_sync_lag_seconds > 60

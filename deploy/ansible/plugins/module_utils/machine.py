@@ -147,7 +147,7 @@ def identity_in(data_dir: str) -> Json:
                 identity = json.loads(read(path))
                 return {"role": role, "cluster": identity["cluster"], "format": identity["format"]}
             except (ValueError, KeyError):
-                raise Refusal(f"{path} is damaged: see docs/operating/troubleshooting.md#when-a-disk-fails") from None
+                raise Refusal(f"{path} is damaged: see docs/operating/failing-disks.md#when-a-disk-fails") from None
     return {}
 
 

@@ -9,7 +9,7 @@ import ssl
 from datetime import datetime, timezone
 from pathlib import Path
 
-from .common import FIRST_WITH_CHECKS, RECOVERY, Refusal, read, release_of, run
+from .common import FIRST_WITH_CHECKS, Refusal, read, release_of, run
 
 BINARY = Path("/usr/bin/minidynamo")
 ETC = Path("/etc/minidynamo")
@@ -134,7 +134,7 @@ def zookeeper_epoch(folder: str) -> int:
     try:
         return int(read(path).strip() or 0)
     except ValueError:
-        raise Refusal(f"{path} is damaged: see {RECOVERY}#zookeepers-data-is-lost") from None
+        raise Refusal(f"{path} is damaged: see docs/operating/lost-zookeeper-data.md") from None
 
 
 def zookeeper_has_data(folder: str) -> bool:

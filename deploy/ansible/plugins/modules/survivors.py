@@ -3,7 +3,7 @@
 from ansible.module_utils.common.warnings import warn
 
 from ..module_utils import system
-from ..module_utils.common import FIRST_WITH_COMPARISON, RECOVERY, CommandFailure, Json, Refusal
+from ..module_utils.common import FIRST_WITH_COMPARISON, CommandFailure, Json, Refusal
 from ..module_utils.machine import Machine, serve
 
 CHECK = ("recover-shard", "--check")
@@ -37,7 +37,7 @@ def compare(machine: Machine, given: Json) -> Json:
             ages = "; ".join(line for line in lines if line.startswith("table "))
             raise Refusal(
                 f"ZooKeeper is repaired, but don't recover the shards yet: {ages}. {refusal}. For this playbook, "
-                f"that flag is `-e accept_older_data=true`. See {RECOVERY}#if-the-backups-are-newer"
+                "that flag is `-e accept_older_data=true`. See docs/operating/lost-machines.md#if-the-backups-are-newer"
             ) from None
         # recover-shard compares again.
         warn(f"the backup store may have newer writes than the survivors: {refusal}")

@@ -138,7 +138,7 @@ class Cluster:
         elif self.id and len(changed := self.changed_members()) > 1:
             raise Refusal(
                 f"ZooKeeper's members {', '.join(sorted(changed))} would change: change one member in a run, "
-                f"or see {RECOVERY}#two-machines-are-lost"
+                "or see docs/operating/lost-machines.md"
             )
 
     def check_inventory(self) -> None:
@@ -179,7 +179,7 @@ class Cluster:
         if found["zookeeper_elsewhere"] and host.zookeeper_id:
             raise Refusal(
                 f"{host.name} has ZooKeeper's data in {found['zookeeper_elsewhere']}: name that as "
-                "minidynamo_zookeeper_dir, or see docs/reference/ansible.md#moving-zookeepers-directory"
+                "minidynamo_zookeeper_dir, or see docs/operating/zookeeper.md#moving-zookeepers-directory"
             )
         if found["version"] and release_of(found["version"]) not in FORMATS:
             raise Refusal(f"{host.name} has the unsupported {found['version']}: see docs/operating/upgrading.md")
@@ -213,7 +213,7 @@ class Cluster:
             if all(host.found["zookeeper_epoch"] > it.found["zookeeper_epoch"] for it in serving):
                 raise Refusal(
                     f"ZooKeeper on {names(serving)} may have started empty, because {host.name} has seen more "
-                    f"elections: if a second run says so too, see {RECOVERY}#zookeepers-data-is-lost"
+                    "elections: if a second run says so too, see docs/operating/lost-zookeeper-data.md"
                 )
 
     def check_all_answer(self) -> None:
@@ -238,12 +238,12 @@ class Cluster:
         if len(holders := [host for host in self.answering if host.identity]) < 2:
             raise Refusal(
                 f"no machine has ZooKeeper's data, and only {names(holders)} has replicas, so no shard has a majority: "
-                f"see {RECOVERY}#all-machines-are-lost"
+                "see docs/operating/lost-cluster.md#all-machines-are-lost"
             )
         if not is_wanted:
             raise Refusal(
                 "no machine has ZooKeeper's data: mount its disk, or run `apply -e empty_zookeeper=true` after you "
-                f"have read {RECOVERY}#zookeepers-data-is-lost"
+                "have read docs/operating/lost-zookeeper-data.md"
             )
 
     def check_rejoin(self) -> None:

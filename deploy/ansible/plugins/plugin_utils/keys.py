@@ -9,7 +9,6 @@ from pathlib import Path
 from ..module_utils.common import (
     BACKUP_KEYS,
     FIRST_WITH_BACKUP_KEYS,
-    RECOVERY,
     Refusal,
     digest,
     files_below,
@@ -22,7 +21,7 @@ from .cluster import Host
 
 # The collection writes these files from the inventory.
 RESERVED = {"minidynamo.toml", "environment", "zookeeper/zoo.cfg"}
-LOST_FOLDER = f"put the cluster's folder there, or see {RECOVERY}#the-folder-certs-is-lost"
+LOST_FOLDER = "put the cluster's folder there, or see docs/operating/certificates.md#the-folder-certs-is-lost"
 
 
 class Folder:

@@ -10,7 +10,7 @@ from recovery_page import has_line
 
 # All pages on Kubernetes as one text. The mark between them ends the last section of a page.
 PAGE = "\n##\n".join(it.read_text() for it in sorted((ROOT / "docs/operating").glob("kubernetes*.md")))
-SECURITY_PAGE = (ROOT / "docs/operating/security.md").read_text()
+SECURITY_PAGE = (ROOT / "docs/operating/certificates.md").read_text()
 # With these words, a step tells the reader to try again.
 REPEATS = re.compile(r"[Rr]epeat (this command|the command|it)|After two minutes")
 

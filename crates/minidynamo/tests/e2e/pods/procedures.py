@@ -67,7 +67,7 @@ def restart(cluster, kind):
 
 
 def replacing_the_ca():
-    """The steps of security.md, with the changes that the table in kubernetes.md lists."""
+    """The steps of certificates.md, with the changes that the table in kubernetes-keys.md lists."""
     cluster = Cluster().install()
     cluster.run("cp -r certs old")
     page = cluster.section("Replacing the CA", SECURITY_PAGE)

@@ -1,4 +1,4 @@
-"""Sets a cluster up without Ansible, loses two machines, and follows docs/reference/machines.md. See lab.py."""
+"""Sets a cluster up without Ansible, loses two machines, and follows docs/operating/lost-machines.md. See lab.py."""
 
 import re
 import sys
@@ -22,7 +22,8 @@ from lab import (
 )
 from recovery_page import Section
 
-PAGE, TITLE = "reference/machines.md", "Replacing two dead machines"
+PAGE, TITLE = "operating/lost-machines.md", "Replacing two dead machines"
+FILES_PAGE = "reference/machines.md"
 *DEAD, SURVIVOR = SERVERS
 NEW = ["10.0.0.5", "10.0.0.6"]
 ORDERS = {f"order-{number}" for number in range(20)}
@@ -36,13 +37,13 @@ def db(lab: Lab, words: str) -> str:
 
 
 def write_files(lab: Lab) -> None:
-    """The page's table of files, in a folder that stands for /etc."""
+    """The manual's table of files, in a folder that stands for /etc."""
     zookeeper = ",".join(f"{address}:2281" for address in SERVERS)
     settings = (ROOT / "deploy/minidynamo.toml").read_text().replace("127.0.0.1:2281", zookeeper)
     settings = settings.replace("[backup]\n", f'[backup]\nstore = "{STORE}"\nrecovery_days = 7\n')
     files = {
         "minidynamo/minidynamo.toml": settings + '[functions.ship]\nurl = "http://127.0.0.1:9"\n',
-        "minidynamo/zookeeper/zoo.cfg": (CERTS / "zoo.cfg").read_text() + blocks(PAGE, "properties")[0],
+        "minidynamo/zookeeper/zoo.cfg": (CERTS / "zoo.cfg").read_text() + blocks(FILES_PAGE, "properties")[0],
         "systemd/system/minidynamo.service.d/wait.conf": "[Service]\nType=notify\nTimeoutStartSec=infinity\n",
     }
     for name, text in files.items():
@@ -119,7 +120,7 @@ def await_the_trigger(lab: Lab) -> None:
 
 
 def lose_the_data_of_two_members(lab: Lab) -> None:
-    [empty] = [it for it in blocks("operating/disaster-recovery.md", "sh") if "stop minidynamo-zookeeper" in it]
+    [empty] = [it for it in blocks("operating/lost-zookeeper-data.md", "sh") if "stop minidynamo-zookeeper" in it]
     for address in DEAD:
         lab.machines[address].run(empty)
     procedure_with_old_addresses(lab, START_FIRST_MEMBER).follow(START_SECOND_MEMBER)

@@ -50,7 +50,8 @@ def move_zookeepers_directory(lab: Lab) -> None:
     server = lab.machines[SERVERS[1]]
     lab.hosts[server.address]["minidynamo_zookeeper_dir"] = "/var/zookeeper"
     lab.refuses("has ZooKeeper's data in /var/lib/minidynamo-zookeeper")
-    server.run(blocks("reference/ansible.md", "sh")[0].replace("/data/", "/var/"))
+    [move] = [it for it in blocks("operating/zookeeper.md", "sh") if "mv -T" in it]
+    server.run(move.replace("/data/", "/var/"))
     play_under_load(lab, "a move of ZooKeeper's directory")
     server.run("test ! -e /var/lib/minidynamo-zookeeper/version-2")
     check_members(lab)

@@ -1,4 +1,4 @@
-"""Loses two machines, and then all, and follows docs/operating/disaster-recovery.md. See lab.py."""
+"""Loses two machines, and then all, and follows the manual's steps for these losses. See lab.py."""
 
 import json
 import os

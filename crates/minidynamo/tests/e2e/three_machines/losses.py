@@ -1,4 +1,4 @@
-"""Follows the parts of docs/operating/disaster-recovery.md that disasters.py leaves out. See lab.py."""
+"""Follows the losses of docs/operating/disaster-recovery.md that disasters.py leaves out. See lab.py."""
 
 import shutil
 import sys

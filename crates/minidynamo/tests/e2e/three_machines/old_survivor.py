@@ -1,4 +1,4 @@
-"""Loses two machines after the third has been off, and follows docs/operating/disaster-recovery.md. See lab.py."""
+"""Loses two machines after the third has been off, and follows docs/operating/lost-machines.md. See lab.py."""
 
 import re
 import sys

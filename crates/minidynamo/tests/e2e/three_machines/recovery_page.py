@@ -5,7 +5,18 @@ import textwrap
 
 from lab import ROOT, Lab, blocks, say, until, yaml
 
-PAGE = "operating/disaster-recovery.md"
+# The page of each procedure for Ansible.
+PAGES = {
+    "A drill": "operating/disaster-recovery.md",
+    "One machine is lost": "operating/replacing-a-machine.md",
+    "Two machines are lost": "operating/lost-machines.md",
+    "All machines are lost": "operating/lost-cluster.md",
+    "ZooKeeper's data is lost": "operating/lost-zookeeper-data.md",
+    "The backup keys are lost": "operating/lost-backup-keys.md",
+    "The folder `certs` is lost": "operating/certificates.md",
+}
+# It has the variables that these procedures need. Any other page has its own in its first `sh` block.
+COMMON_PAGE = "operating/steps.md"
 # A reader replaces these words of the page with what an earlier command has printed.
 PLACEHOLDERS = {
     "5f0c3a9e71b2d846": r"--from-cluster ([0-9a-f]{16})",
@@ -19,10 +30,10 @@ def has_line(output: str, expected: str) -> bool:
 
 
 class Section:
-    def __init__(self, lab: Lab, title: str, folder: str = ".", page: str = PAGE) -> None:
-        text = (ROOT / "docs" / page).read_text().split(f"## {title}\n")[1].split("\n##")[0]
+    def __init__(self, lab: Lab, title: str, folder: str = ".", page: str | None = None) -> None:
+        text = (ROOT / "docs" / (page or PAGES[title])).read_text().split(f"## {title}\n")[1].split("\n##")[0]
         self.lab, self.title, self.folder = lab, title, folder
-        self.definitions = blocks(page, "sh")[0]
+        self.definitions = blocks(page or COMMON_PAGE, "sh")[0]
         self.steps = re.split(r"(?m)^\d+\. ", text)[1:]
         self.values: dict[str, str] = {}
         self.done = 0

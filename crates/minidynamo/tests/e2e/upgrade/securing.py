@@ -1,4 +1,4 @@
-"""Follows "Securing a running cluster" of docs/operating/security.md, while boto3 writes.
+"""Follows "Securing a running cluster", which is docs/operating/securing-a-cluster.md, while boto3 writes.
 
 Usage: securing.py OLD_BINARY NEW_BINARY
 
