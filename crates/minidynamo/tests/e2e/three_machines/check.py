@@ -38,7 +38,8 @@ def check_cluster(lab):
 def restart_and_lose_a_machine(lab):
     load, before = Load(), lab.processes()
     say("restarting")
-    lab.type(blocks("operating/three-machines.md", "sh")[-1])
+    [restart] = blocks("operating/restarting.md", "sh")
+    lab.type(restart)
     assert len(lab.processes() - before) == 6
     load.report("a rolling restart")
     load.stop()

@@ -229,7 +229,7 @@ class Lab:
     def set_up(self):
         """Follows the first three steps of the page."""
         self.boot(*self.hosts, *self.inventory.get("minidynamo_balancers", {}).get("hosts", []))
-        set_up, create, connect, _ = blocks("operating/three-machines.md", "sh")
+        set_up, create, connect = blocks("operating/three-machines.md", "sh")
         say("setting up")
         self.type(set_up)
         before = self.processes()
