@@ -47,9 +47,9 @@ def test_the_bugs_of_the_example_do_not_show_on_a_kind_server(start):
     assert "3 passed" in run(*PYTEST, env=variables(start("local", "-inMemory")))
 
 
-def test_the_bugs_of_the_example_show_as_in_the_readme_until_they_are_mended(start, rough_seed):
+def test_the_bugs_of_the_example_show_as_in_the_manual_until_they_are_mended(start, rough_seed):
     env = variables(start("local", "-inMemory", f"--rough={rough_seed}", "--rough-effects=all"))
     failed = re.findall(r"^FAILED \S+::(\w+) - (?:AssertionError: )?assert", run(*PYTEST, code=1, env=env), re.M)
-    shown = re.findall(r"^FAILED \S+::(\w+)", (ROOT / "README.md").read_text(), re.M)
+    shown = re.findall(r"^FAILED \S+::(\w+)", (ROOT / "docs/testing/rough.md").read_text(), re.M)
     assert failed == shown and len(failed) == 3
     assert "3 passed" in run(*PYTEST, "--mended", env=env)
