@@ -15,7 +15,8 @@
 //!
 //! The batch waits while its portion is read, and an old segment may have left the operating system's
 //! cache. Thousands of small records would then take half a second. So a portion also has a limited
-//! number of reads, until the log exceeds its limit by the needed records and two more segments.
+//! number of reads, until the log exceeds its limit by the needed records and two more segments,
+//! or the disk gets full.
 
 use model::ShardId;
 

@@ -22,6 +22,8 @@ const MIN_PORTION: u64 = 64 << 10;
 pub(super) const MAX_PORTION: u64 = 4 << 20;
 /// A portion may read so many records, or four for each record of a larger batch.
 const PORTION_READS: usize = 64;
+/// That limit lets the log grow. So it holds only while the disk has room for so many segments.
+const ROOMY_SEGMENTS: u64 = 16;
 
 /// The log of a node. It has a single writer. See the [module](super) for its guarantees.
 pub struct Log {
@@ -113,11 +115,13 @@ impl Log {
         };
         let before = self.builder.len();
         let portion = (batch_bytes * 4).clamp(MIN_PORTION, MAX_PORTION);
-        let delays_records = records > 0 && !collector.is_urgent(&index, segment_bytes);
+        let limits_reads = records > 0
+            && !collector.is_urgent(&index, segment_bytes)
+            && self.files.room() / segment_bytes >= ROOMY_SEGMENTS;
         let mut portion = Portion {
             builder: &mut self.builder,
             left: portion.min(segment_bytes / 4),
-            reads_left: delays_records.then(|| PORTION_READS.max(4 * records)),
+            reads_left: limits_reads.then(|| PORTION_READS.max(4 * records)),
         };
         if collector.copy(&index, &mut portion)? {
             self.collector = None;

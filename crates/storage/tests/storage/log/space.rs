@@ -7,7 +7,7 @@ use storage::disk::{RealDisk, SimDisk};
 use storage::log::{Log, LogOptions, LogStats, Record};
 
 use super::harness::{dir, open, small};
-use super::model::{Model, append, group};
+use super::model::{Model, append, group, read_all};
 
 /// A busy group that appends entries and purges those that it no longer needs.
 struct Busy {
@@ -165,13 +165,15 @@ fn a_large_batch_waits_for_few_small_records_unless_the_log_grows_too_much() {
             segment_bytes: SEGMENT,
             ..small()
         };
-        let (mut log, _) = Log::open(Arc::new(SimDisk::new()), dir(), options).unwrap();
+        let disk = Arc::new(SimDisk::new());
+        let (mut log, _) = Log::open(disk.clone(), dir(), options.clone()).unwrap();
         let small = (1..=1000).map(|index| append(group(1), index, 1, 1, &PAYLOAD));
         log.write(&small.collect::<Vec<_>>()).unwrap();
+        let entries = read_all(&log, group(1), (0, 0));
         let needed = log.stats().live_bytes;
         let mut busy = Busy { next: 1, keep: 1 };
         let mut largest_portion = 0;
-        while log.stats().forwarded_bytes < 1000 * PAYLOAD.len() as u64 {
+        for _ in 0..20 * SEGMENT / batch_bytes as u64 {
             let before = log.stats().forwarded_bytes;
             log.write(&busy.batch(batch_bytes)).unwrap();
             let stats = log.stats();
@@ -187,6 +189,11 @@ fn a_large_batch_waits_for_few_small_records_unless_the_log_grows_too_much() {
             is_urgent,
             "{largest_portion}"
         );
+        assert!(log.stats().forwarded_bytes > 1000 * PAYLOAD.len() as u64);
+        log.sync().unwrap();
+        drop(log);
+        let (log, _) = Log::open(disk, dir(), options).unwrap();
+        assert_eq!(read_all(&log, group(1), (0, 0)), entries);
     }
 }
 
