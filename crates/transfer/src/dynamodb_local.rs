@@ -3,7 +3,7 @@
 //! | table | content |
 //! |---|---|
 //! | `cf` | the version of the format |
-//! | `dm` | a row for each table, with its [definition](definitions) |
+//! | `dm` | a row for each table, with its definition |
 //! | `sm` | a row for each stream |
 //! | a table's own name | a row for each item, which is in the column `ObjectJSON` |
 //!
