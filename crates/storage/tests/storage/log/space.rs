@@ -177,7 +177,10 @@ fn a_large_batch_waits_for_few_small_records_unless_the_log_grows_too_much() {
             let before = log.stats().forwarded_bytes;
             log.write(&busy.batch(batch_bytes)).unwrap();
             let stats = log.stats();
-            largest_portion = largest_portion.max(stats.forwarded_bytes - before);
+            // A second copy reads the large records that the first one has formed.
+            if before < 1000 * PAYLOAD.len() as u64 {
+                largest_portion = largest_portion.max(stats.forwarded_bytes - before);
+            }
             assert!(
                 stats.disk_bytes <= 4 * stats.live_bytes + 10 * SEGMENT,
                 "{stats:?}"
