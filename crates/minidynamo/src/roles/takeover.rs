@@ -256,7 +256,7 @@ impl Takeover {
     }
 }
 
-/// The cluster that makes the copy. It has no port for DynamoDB's clients, and does no other work.
+/// The cluster that makes the copy. It listens on free ports of loopback, and does no other work.
 fn without_clients(plan: &Plan, path: PathBuf) -> Plan {
     let mut plan = plan.clone();
     plan.data = Data::Directory { path, flag: FLAG };
