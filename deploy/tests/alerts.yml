@@ -53,6 +53,7 @@ tests:
       - {series: 'minidynamo_task_panics_total{cluster="TaskPanicked"}', values: 0+1x120}
       - {series: 'minidynamo_shards{cluster="ShardsUnavailable"}', values: 12x120}
       - {series: 'minidynamo_replicas{cluster="ShardsUnavailable",state="leader"}', values: 11x120}
+      - {series: 'minidynamo_damaged_tables{cluster="ZnodeDamaged"}', values: 1x120}
       - {series: 'minidynamo_expected_replicas{cluster="ReplicasMissing"}', values: 3x120}
       - {series: 'minidynamo_replicas{cluster="ReplicasMissing",state="stopped"}', values: 3x120}
       - {series: 'minidynamo_moving_shards{cluster="ReplacementStuck"}', values: 1x120}

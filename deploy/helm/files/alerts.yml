@@ -114,6 +114,15 @@ groups:
           description: "`minidynamo status` names the shards. Start the data nodes that are down."
           manual: docs/operating/failing-shards.md#a-shard-that-has-lost-its-majority
 
+      - alert: MinidynamoZnodeDamaged
+        expr: max by (cluster, namespace) (minidynamo_damaged_tables) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A table's znode is damaged
+          description: "The table can't serve, and gets no backups. `minidynamo status` names the znode."
+          manual: docs/operating/failing-zookeeper.md#a-damaged-znode
+
       - alert: MinidynamoReplicasMissing
         expr: max by (cluster, namespace) (minidynamo_expected_replicas) > (sum by (cluster, namespace) (minidynamo_replicas{state!="stopped"}) or 0 * max by (cluster, namespace) (minidynamo_expected_replicas))
         for: 30m

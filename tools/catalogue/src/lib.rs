@@ -2344,6 +2344,18 @@ catalogue! {
         needs: "a table that stays away for its whole recovery period",
         caught_by: Test("router"),
     }
+    DamagedTableIsAbsent "damaged-table-is-absent" {
+        mistake: "A router takes a table whose znode is damaged for one that does not exist.",
+        violates: "a rolling restart stops no shard",
+        needs: "a damaged znode",
+        caught_by: Test("router"),
+    }
+    DamagedTableUsesNoBackup "damaged-table-uses-no-backup" {
+        mistake: "A router deletes a backup although a table whose znode is damaged may load it.",
+        violates: "a backup stays while a table is restored from it",
+        needs: "a damaged znode",
+        caught_by: Test("router"),
+    }
     GcOfAllClusters "gc-of-all-clusters" {
         mistake: "Garbage collection also removes the archives of other clusters.",
         violates: "a lost cluster's history stays until an operator deletes it",

@@ -410,8 +410,8 @@ pub struct ListTablesRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListTablesResponse {
-    /// The tables of this page that ZooKeeper has lost, and that may return. `tables` lacks them, so
-    /// `outdated` is set.
+    /// The tables of this page that ZooKeeper has lost and that may return, or whose record is damaged.
+    /// `tables` lacks them, so `outdated` is set.
     #[prost(string, repeated, tag = "40")]
     pub held_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "1")]
@@ -784,6 +784,10 @@ pub struct StatusResponse {
     /// The names of tables that ZooKeeper has lost, and that may return. `notices` has them too.
     #[prost(string, repeated, tag = "40")]
     pub held_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The number of tables that can't serve, because their record in ZooKeeper is damaged. `notices`
+    /// names the records. All other fields leave these tables out.
+    #[prost(uint32, tag = "41")]
+    pub damaged_tables: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ZoneStatus {

@@ -109,7 +109,7 @@ impl Tables {
         let list = context.client.list_tables().await?;
         for name in &list.held_names {
             output::remark(&format!(
-                "warning: left out table {name}, which ZooKeeper has lost"
+                "warning: left out table {name}, which ZooKeeper has lost or damaged"
             ));
         }
         let tables = list.tables.into_iter();

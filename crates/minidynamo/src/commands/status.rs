@@ -46,6 +46,9 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
             "{many} of {} shards can't serve",
             status.shards
         ))),
+        _ if args.check && status.damaged_tables > 0 => Err(Failure::new(
+            "a table can't serve, because its znode is damaged",
+        )),
         _ if args.check && output::status::stuck_leaders(&status) > 0 => Err(Failure::new(
             "a stuck or stalled data node still leads shards, which may not serve",
         )),

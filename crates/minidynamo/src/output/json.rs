@@ -228,6 +228,8 @@ pub fn status(status: &v1::StatusResponse) -> String {
         held_names: &'a [String],
         #[serde(skip_serializing_if = "Option::is_none")]
         backup_encryption: Option<serde_json::Value>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        damaged_tables: Option<std::num::NonZeroU32>,
     }
     #[derive(Serialize)]
     struct AccessKey<'a> {
@@ -295,6 +297,7 @@ pub fn status(status: &v1::StatusResponse) -> String {
             .ok(),
         revoked_keys: status.revoked_keys.try_into().ok(),
         held_names: &status.held_names,
+        damaged_tables: status.damaged_tables.try_into().ok(),
         backup_encryption: status
             .backup_encryption
             .as_ref()

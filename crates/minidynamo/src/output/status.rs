@@ -23,6 +23,7 @@ pub fn cluster(status: &StatusResponse, wide: bool) -> String {
 /// The same, if `internal` of the tables serve an index or an export.
 pub(crate) fn cluster_with(status: &StatusResponse, internal: u32, wide: bool) -> String {
     let health = match (status.shards, status.problems.len()) {
+        _ if status.damaged_tables > 0 => "",
         (0, _) => ", no shard yet",
         (_, 0) if stuck_leaders(status) == 0 => ", every shard can serve",
         _ => "",
@@ -119,6 +120,10 @@ fn troubles(status: &StatusResponse) -> String {
     let lost = status.zones.iter().filter(|it| zones::is_lost(it)).count() as u32;
     let troubles = [
         (problems, count(problems, "shard") + " CAN'T SERVE"),
+        (
+            status.damaged_tables,
+            count(status.damaged_tables, "table") + " with a DAMAGED ZNODE",
+        ),
         (stuck, count(stuck, "shard") + " with a STUCK LEADER"),
         (
             status.under_replicated_shards,
@@ -442,6 +447,18 @@ table people NO_QUORUM in shards 4-5: 1 of 3 replicas answers
             "cluster 00000000000000cc: 1 table, 12 shards, every shard can serve\n\n"
         ));
         assert!(text.contains("ZONE") && text.contains("east"));
+    }
+
+    #[test]
+    fn a_table_with_a_damaged_znode_is_not_said_to_serve() {
+        let mut status = example();
+        status.problems.clear();
+        status.damaged_tables = 1;
+        let text = cluster(&status, false);
+        assert!(
+            text.contains("12 shards\n1 table with a DAMAGED ZNODE\n"),
+            "{text}"
+        );
     }
 
     #[test]

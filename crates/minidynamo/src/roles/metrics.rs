@@ -247,39 +247,7 @@ fn add_safety(text: &mut Exposition, metrics: &router::Metrics) {
 
 fn add_router(text: &mut Exposition, metrics: &router::Metrics) {
     add_safety(text, metrics);
-    for request in &metrics.requests {
-        let operation = ("operation", request.operation);
-        for (outcome, count) in &request.outcomes {
-            text.add(
-                "minidynamo_requests_total",
-                "counter",
-                "Requests for items. The outcome is `ok`, `cancelled` or the reason of the error. \
-                 Labels: `operation`, `outcome`.",
-                &[operation, ("outcome", outcome)],
-                count,
-            );
-        }
-        text.histogram(
-            "minidynamo_request_seconds",
-            "Duration of requests for items in the router. Labels: `operation`.",
-            Some(operation),
-            &request.durations,
-            request.total,
-        );
-    }
-    for response in &metrics.responses {
-        text.add(
-            "minidynamo_responses_total",
-            "counter",
-            "Responses to all operations. A batch counts once. The outcome is `ok` or the cause of \
-             the error. Labels: `protocol` (dynamodb or grpc), `outcome`.",
-            &[
-                ("protocol", response.protocol),
-                ("outcome", response.outcome),
-            ],
-            response.count,
-        );
-    }
+    add_requests(text, metrics);
     for (name, help, value) in [
         (
             "minidynamo_requests_in_flight",
@@ -327,6 +295,11 @@ fn add_router(text: &mut Exposition, metrics: &router::Metrics) {
             metrics.tables_at_risk,
         ),
         (
+            "minidynamo_damaged_tables",
+            "Tables that can't serve, because their znode is damaged. Each router reports the same.",
+            metrics.damaged_tables,
+        ),
+        (
             "minidynamo_zookeeper_servers_down",
             "Servers of the ZooKeeper ensemble that don't serve this router.",
             metrics.down_zookeeper_servers,
@@ -346,6 +319,42 @@ fn add_router(text: &mut Exposition, metrics: &router::Metrics) {
     add_backup_keys(text, &metrics.backup_encryption);
     add_locked_backups(text, metrics.locked_backups);
     add_triggers(text, &metrics.triggers);
+}
+
+fn add_requests(text: &mut Exposition, metrics: &router::Metrics) {
+    for request in &metrics.requests {
+        let operation = ("operation", request.operation);
+        for (outcome, count) in &request.outcomes {
+            text.add(
+                "minidynamo_requests_total",
+                "counter",
+                "Requests for items. The outcome is `ok`, `cancelled` or the reason of the error. \
+                 Labels: `operation`, `outcome`.",
+                &[operation, ("outcome", outcome)],
+                count,
+            );
+        }
+        text.histogram(
+            "minidynamo_request_seconds",
+            "Duration of requests for items in the router. Labels: `operation`.",
+            Some(operation),
+            &request.durations,
+            request.total,
+        );
+    }
+    for response in &metrics.responses {
+        text.add(
+            "minidynamo_responses_total",
+            "counter",
+            "Responses to all operations. A batch counts once. The outcome is `ok` or the cause of \
+             the error. Labels: `protocol` (dynamodb or grpc), `outcome`.",
+            &[
+                ("protocol", response.protocol),
+                ("outcome", response.outcome),
+            ],
+            response.count,
+        );
+    }
 }
 
 fn add_locked_backups(text: &mut Exposition, count: Option<usize>) {

@@ -33,6 +33,7 @@ use std::sync::Arc;
 
 use api::{Error, Reason};
 use arc_swap::ArcSwap;
+use coordination::registry;
 use locks::{RwLock, watch};
 use model::{TableName, TableState};
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -222,4 +223,12 @@ pub(crate) fn unavailable(why: impl std::fmt::Display) -> Error {
         "ZooKeeper can't be reached: try again when it is back",
     )
     .with("detail", why)
+}
+
+/// The same, unless the cause is a damaged record. Waiting would not mend that.
+pub(crate) fn unavailable_or_damaged(error: registry::Error) -> Error {
+    match error {
+        registry::Error::Record(error) => Error::new(Reason::Corruption, error.to_string()),
+        error => unavailable(error),
+    }
 }

@@ -2,6 +2,7 @@
 //! and leaves them unchanged. Everything else continues to work.
 
 use api::Reason;
+use api::v1::{DrainNodeRequest, ListNodesRequest, OkToStopRequest};
 use coordination::tree::Node;
 use coordination::{ANY_VERSION, Coordination};
 use model::TableId;
@@ -62,9 +63,11 @@ async fn a_damaged_table_is_named_and_the_others_and_administration_go_on() {
         names(client.drop_table("people").await, &path);
         names(client.create("people", 1).await, &path);
         works(client, "places").await;
-        let listed = client.list("", 0).await.unwrap().tables;
-        let listed: Vec<_> = listed.iter().map(|table| table.name.as_str()).collect();
+        let list = client.list("", 0).await.unwrap();
+        let listed: Vec<_> = list.tables.iter().map(|it| it.name.as_str()).collect();
         assert_eq!(listed, ["places"]);
+        assert_eq!(list.held_names, ["people"]);
+        assert_ne!(list.outdated, "");
         client.create("pets", 1).await.unwrap();
         works(client, "pets").await;
         client.drop_table("pets").await.unwrap();
@@ -81,6 +84,64 @@ async fn a_damaged_table_is_named_and_the_others_and_administration_go_on() {
         let read = client.get("people", "k").await.unwrap();
         assert_eq!(read.as_deref(), Some("v"));
     }
+}
+
+#[tokio::test]
+async fn an_operator_is_not_told_that_a_damaged_table_is_absent() {
+    let cluster = Cluster::start(4).await;
+    let client = cluster.router().await;
+    let created = client.create("people", 1).await.unwrap();
+    let id = u64::from_str_radix(&created.summary.unwrap().id, 16).unwrap();
+    let path = Node::Table(TableId(id)).path();
+    let store = cluster.store.session();
+    let good = overwrite(&*store, &path, "garbage").await;
+    let late = cluster.router().await;
+    let node = cluster.nodes[0].id.to_string();
+    let drain = DrainNodeRequest {
+        node: node.clone(),
+        undo: false,
+    };
+    let drained = client.operator().drain_node(drain).await.unwrap();
+    assert_eq!(drained.into_inner().replicas, 1);
+    for client in [&client, &late] {
+        eventually("the damage and the drain are noticed", async || {
+            let status = client.status().await.unwrap();
+            status.tables == 0 && status.notices.concat().contains("Data node")
+        })
+        .await;
+        let stop = OkToStopRequest {
+            nodes: vec![node.clone()],
+            ..OkToStopRequest::default()
+        };
+        let verdict = client.operator().ok_to_stop(stop).await.unwrap();
+        let reasons = verdict.into_inner().reasons.concat();
+        assert!(reasons.contains(&path), "the node may stop: {reasons}");
+
+        let status = client.status().await.unwrap();
+        let notices = status.notices.concat();
+        assert_eq!(status.damaged_tables, 1);
+        assert!(notices.contains(&path), "{notices}");
+        assert!(!notices.contains("is empty"), "{notices}");
+        let listed = client.operator().list_nodes(ListNodesRequest {}).await;
+        let nodes = listed.unwrap().into_inner().nodes;
+        assert!(nodes.iter().all(|it| it.placed > 0), "{nodes:?}");
+    }
+    store.set(&path, good, ANY_VERSION).await.unwrap();
+    eventually("the repair is noticed", async || {
+        let status = client.status().await.unwrap();
+        (status.tables, status.damaged_tables) == (1, 0)
+    })
+    .await;
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn a_damaged_table_that_counts_as_absent_is_noticed() {
+    mutants::assert_noticed(
+        mutants::Mutant("DamagedTableIsAbsent"),
+        an_operator_is_not_told_that_a_damaged_table_is_absent,
+        "the node may stop",
+    );
 }
 
 #[tokio::test]
@@ -129,6 +190,21 @@ async fn a_damaged_name_is_named_and_whoever_knows_the_table_goes_on() {
 }
 
 #[tokio::test]
+async fn a_creation_names_a_damaged_record_and_blames_no_outage() {
+    let cluster = Cluster::start(3).await;
+    let client = cluster.router().await;
+    client.create("people", 1).await.unwrap();
+    let store = cluster.store.session();
+    let name = Node::Name("people".parse().unwrap());
+    for (path, table) in [(name.path(), "people"), (Node::Cluster.path(), "places")] {
+        overwrite(&*store, &path, "garbage").await;
+        let refused = client.create(table, 1).await;
+        assert_eq!(reason(refused.clone()), Reason::Corruption);
+        names(refused, &path);
+    }
+}
+
+#[tokio::test]
 async fn a_damaged_member_is_left_out_and_foreign_znodes_are_no_members() {
     let cluster = Cluster::start(4).await;
     let client = cluster.router().await;
@@ -151,6 +227,8 @@ async fn a_damaged_member_is_left_out_and_foreign_znodes_are_no_members() {
             client.status().await.unwrap().nodes.len() == 3
         })
         .await;
+        let notices = client.status().await.unwrap().notices.concat();
+        assert!(notices.contains(&path), "{notices}");
     }
     let now = store.get(&path).await.unwrap().unwrap().data;
     assert_eq!(now, "garbage");

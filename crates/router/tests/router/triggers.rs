@@ -8,6 +8,9 @@ use api::v1::DynamodbRequest;
 use async_trait::async_trait;
 use backup::Store as _;
 use bytes::Bytes;
+use coordination::records::Record as _;
+use coordination::tree::Node;
+use coordination::{ANY_VERSION, registry};
 use datanode::Tuning;
 use futures::future::join_all;
 use locks::{Mutex, watch};
@@ -228,6 +231,28 @@ async fn one_of_concurrent_creations_wins_and_latest_begins_at_its_answer() {
         .await;
     let metrics = stage.front.router.metrics();
     eventually("it is gone", async || metrics().triggers.is_empty()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_trigger_waits_for_a_table_whose_znode_is_damaged() {
+    let stage = Stage::start(LONG, |_| {}).await;
+    let owner = stage.owner().await;
+    stage.create(&owner, json!({})).await.unwrap();
+    stage.put("k", "a").await;
+    stage.until_accepted("a").await;
+
+    let store = stage.cluster.store.session();
+    let name = TABLE.parse().unwrap();
+    let table = registry::find_table(&*store, &name).await.unwrap().unwrap();
+    let path = Node::Table(table.value.id).path();
+    let damage = store.set(&path, "garbage".into(), ANY_VERSION);
+    damage.await.unwrap();
+    stage.until_error("it waits for its table").await;
+
+    let repair = store.set(&path, table.value.encode(), ANY_VERSION);
+    repair.await.unwrap();
+    stage.put("k", "b").await;
+    stage.until_accepted("ab").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,7 +5,7 @@ use coordination::registry;
 use model::NodeId;
 use tokio::time::{Instant, timeout_at};
 
-use super::list_nodes::placed_on;
+use super::list_nodes::{perhaps_placed, placed_on};
 use crate::core::admin::Admin;
 use crate::core::directory::unavailable;
 use crate::core::tables::create::nodes;
@@ -50,7 +50,8 @@ pub(crate) async fn drain_node(
             undone.map_err(unavailable)?;
             return Err(refusal);
         }
-        Ok(placed.iter().map(|(count, _)| count).sum())
+        let known: u32 = placed.iter().map(|(count, _)| count).sum();
+        Ok(known + perhaps_placed(&tables))
     };
     let drained = timeout_at(deadline, drained).await;
     drained.unwrap_or_else(|_| Err(unavailable("it did not answer in time; safe to repeat")))

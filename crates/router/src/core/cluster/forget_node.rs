@@ -5,7 +5,7 @@ use coordination::registry::{self, Error as RegistryError};
 use model::NodeId;
 use tokio::time::{Instant, timeout_at};
 
-use super::list_nodes::placed_on;
+use super::list_nodes::{perhaps_placed, placed_on};
 use crate::core::admin::Admin;
 use crate::core::directory::{read, unavailable};
 use crate::core::session::Session;
@@ -53,7 +53,7 @@ async fn forget(session: &Session, node: NodeId) -> Result<ForgottenNode, Error>
         return Err(Error::invalid("node", message));
     }
     Ok(ForgottenNode {
-        lost_replicas,
+        lost_replicas: lost_replicas + perhaps_placed(&tables),
         tombstones: forgotten.tombstones.len() as u32,
         already,
     })

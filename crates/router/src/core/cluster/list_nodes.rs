@@ -28,7 +28,7 @@ pub(crate) struct ListedNode {
     pub(crate) is_member: bool,
     /// 0 if the node is not alive.
     pub(crate) live_since_millis: u64,
-    /// Number of replicas that tables have on the node.
+    /// Number of replicas that tables have on the node, or [may have](perhaps_placed).
     pub(crate) placed: u32,
     /// Number of deleted tables whose replicas the node has still to destroy.
     pub(crate) tombstones: u32,
@@ -78,8 +78,12 @@ impl Known {
                 *placed.entry(node).or_default() += replicas;
             }
         }
+        let members: BTreeMap<_, _> = members.collect_tree();
+        for &node in members.keys() {
+            *placed.entry(node).or_default() += perhaps_placed(&tables);
+        }
         Ok(Self {
-            members: members.collect_tree(),
+            members,
             live: live.collect_tree(),
             placed,
             tombstones,
@@ -118,6 +122,11 @@ impl Known {
             tombstones: tombstones.filter(|nodes| nodes.contains(&node)).count() as u32,
         }
     }
+}
+
+/// A table whose record is damaged counts as one replica on each node, so that none seems empty.
+pub(super) fn perhaps_placed(tables: &registry::Listing<TableId, Table>) -> u32 {
+    tables.unreadable.len() as u32
 }
 
 /// How many replicas of a table are placed on each node.

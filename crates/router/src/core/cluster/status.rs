@@ -9,6 +9,7 @@ use api::Error;
 use coordination::records::{
     EntryState, MaintenanceRecord, MemberRecord, RouterRecord, RouterSecurity,
 };
+use coordination::tree::Node;
 use coordination::{Server, registry};
 use model::{ClusterId, CollectTree as _, Level, NodeId, RouterId, Table, TableName, TableState};
 use tokio::time::{Instant, timeout_at};
@@ -115,12 +116,12 @@ pub(crate) async fn status(
     let placed = Cluster::new(&snapshot, &answers);
     refresh_own_record(admin, &mut cluster, security);
     let zookeeper = admin.options.coordination.servers();
-    let down = zookeeper.iter().filter_map(zookeeper_trouble);
-    notices.extend(down.map(|trouble| format!("{trouble}. Start it, or replace it.")));
+    notices.extend(down_servers(&zookeeper));
     notices.extend(super::zookeeper::expiry_notice(admin));
     let maintenance = Some(snapshot.maintenance.clone())
         .filter(|it| maintenance::is_active(it, &placed, admin.now_millis()));
     notices.extend(maintenance.iter().map(|it| maintenance::describe(it) + "."));
+    notices.extend(damaged_znodes(&snapshot, &cluster));
     notices.extend(links::notices(&placed));
     notices.extend(backup_stores(&cluster));
     notices.extend(encryption::accepts_forgeries(admin));
@@ -187,6 +188,22 @@ pub(crate) async fn status(
 pub(crate) fn zookeeper_trouble(server: &Server) -> Option<String> {
     let (address, trouble) = (&server.address, server.trouble.as_ref()?);
     Some(format!("ZooKeeper server {address} is down: {trouble}"))
+}
+
+fn down_servers(zookeeper: &[Server]) -> impl Iterator<Item = String> {
+    let troubles = zookeeper.iter().filter_map(zookeeper_trouble);
+    troubles.map(|trouble| format!("{trouble}. Start it, or replace it."))
+}
+
+fn damaged_znodes(snapshot: &Snapshot, cluster: &Processes) -> Vec<String> {
+    let tables = snapshot.damaged.iter().map(|&id| Node::Table(id).path());
+    let notice = |path| {
+        format!(
+            "The znode {path} is damaged, so this status leaves out what it describes. Repair it: \
+             see docs/operating/failing-zookeeper.md#a-damaged-znode."
+        )
+    };
+    tables.chain(cluster.damaged.clone()).map(notice).collect()
 }
 
 /// ZooKeeper may not have this router's latest troubles yet.
@@ -326,7 +343,9 @@ fn draining(cluster: &Cluster<'_>, needed: &BTreeSet<NodeId>) -> impl Iterator<I
                 "Data node {address} is being drained, but shards need it: run drain-node {id} \
                  --undo, or add a node."
             )
-        } else if cluster.tables().any(|table| nodes_of(table).contains(id)) {
+        } else if cluster.tables().any(|table| nodes_of(table).contains(id))
+            || !cluster.snapshot.damaged.is_empty()
+        {
             format!("Data node {address} is being drained.")
         } else {
             format!("Data node {address} is empty: stop it, then run forget-node {id}.")
@@ -390,6 +409,8 @@ struct Processes {
     live: BTreeSet<NodeId>,
     /// The start times of the pending transactions in the ledger.
     in_doubt: Vec<u64>,
+    /// The znodes of data nodes that can't be read.
+    damaged: Vec<String>,
 }
 
 impl Processes {
@@ -411,6 +432,7 @@ impl From<&Snapshot> for Processes {
             members: snapshot.members.values().cloned().collect(),
             live: snapshot.live.clone(),
             in_doubt: Vec::new(),
+            damaged: Vec::new(),
         }
     }
 }
@@ -429,14 +451,16 @@ async fn read_cluster(session: &Session) -> Result<Processes, registry::Error> {
     let routers = registry::read_routers(store).await?.entries;
     let routers = routers.into_iter().map(|(id, record)| (id, record.value));
     let controller = read_controller(store).await?;
-    let members = registry::read_members(store).await?.entries.into_values();
-    let live = registry::read_live_nodes(store).await?.entries.into_keys();
+    let members = registry::read_members(store).await?;
+    let live = registry::read_live_nodes(store).await?;
+    let damaged = members.unreadable.into_iter().chain(live.unreadable);
     Ok(Processes {
         routers: routers.collect_tree(),
         controller,
-        members: members.map(|member| member.value).collect(),
-        live: live.collect_tree(),
+        members: members.entries.into_values().map(|it| it.value).collect(),
+        live: live.entries.into_keys().collect_tree(),
         in_doubt: in_doubt(session).await?,
+        damaged: damaged.map(|error| error.path).collect(),
     })
 }
 

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::internal::{Configuration, Departure, Member, ReplicaState, ReplicaStatus};
 use api::symptoms;
 use coordination::Server;
+use coordination::tree::Node;
 use model::address::host_of;
 use model::{CollectTree as _, NodeId, Shard, ShardId};
 
@@ -134,6 +135,12 @@ impl Machines {
             .filter_map(|it| start_obstacle(cluster, *it, silent.contains(it)))
             .collect();
         reasons.extend(self.zookeeper_obstacle(cluster, servers));
+        if !running.is_empty() {
+            reasons.extend(cluster.snapshot.damaged.iter().map(|&id| {
+                let path = Node::Table(id).path();
+                format!("the znode {path} is damaged, so the nodes of its table are not known")
+            }));
+        }
         let mut shards = BTreeMap::new();
         for table in cluster.tables() {
             for shard in table

@@ -43,6 +43,8 @@ pub struct Metrics {
     pub unreachable_nodes: usize,
     /// Tables that would not survive the loss of one zone.
     pub tables_at_risk: usize,
+    /// The tables whose record in ZooKeeper can't be read.
+    pub damaged_tables: usize,
     /// Servers of ZooKeeper that don't serve this router.
     pub down_zookeeper_servers: usize,
     /// This router can't use the cluster's backup store.
@@ -115,6 +117,7 @@ impl Database {
             backups: report::tables(&self.admin),
             triggers: trigger_health::all(&self.admin),
             unreachable_nodes: self.data_nodes.silent(snapshot.members.keys()),
+            damaged_tables: snapshot.damaged.len(),
             tables_at_risk: zones::tables_at_risk(&snapshot).len(),
             down_zookeeper_servers: self.zookeeper_troubles().count(),
             backup_encryption: encryption::describe(&self.admin),

@@ -132,8 +132,10 @@ impl Directory {
     pub(crate) fn may_return(&self, table: TableId) -> bool {
         let lost = self.lost.borrow();
         let is_held = lost.tables.get(&table).is_some_and(|it| !it.record.freed);
+        let known = self.snapshot();
         // It may have returned since the caller has read the snapshot.
-        is_held || !lost.is_complete() || self.snapshot().by_id(table).is_some()
+        let exists = known.by_id(table).is_some() || known.damaged.contains(&table);
+        is_held || !lost.is_complete() || exists
     }
 
     /// The names that requests can't use at the moment.

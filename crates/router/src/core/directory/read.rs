@@ -7,7 +7,7 @@ use coordination::Coordination;
 use coordination::records::{BackupIdsRecord, MaintenanceRecord, decode_at};
 use coordination::registry::{self, Error};
 use coordination::tree::Node;
-use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use futures::stream::{self, StreamExt as _};
 use model::{CollectTree as _, TableId, TableName};
 use tracing::error;
 
@@ -32,47 +32,42 @@ pub(crate) async fn names(store: &dyn Coordination) -> Result<Vec<TableName>, Er
     Ok(names)
 }
 
-/// The existing tables among these names. `known` only provides their ids. A table id is never
-/// reused, so a table that exists under its id still has its name. This saves one of two reads per
-/// table.
+/// The existing tables among these names, and the names whose records are damaged. `known` only
+/// provides ids. A table id is never reused, so a table that exists under its id still has its name.
+/// This saves one of two reads per table.
 pub(crate) async fn tables_of(
     store: &dyn Coordination,
     names: Vec<TableName>,
     known: &Snapshot,
-) -> Result<Vec<Arc<TableEntry>>, Error> {
+) -> Result<(Vec<Arc<TableEntry>>, Vec<TableName>), Error> {
     let known = names.iter().filter_map(|name| known.by_name(name.as_str()));
-    let found = tables(store, known.map(|entry| entry.value.id).collect()).await?;
-    let found = found
-        .into_values()
-        .map(|entry| (entry.value.name.clone(), entry));
-    let found: BTreeMap<TableName, Arc<TableEntry>> = found.collect_tree();
-    let found = &found;
-    let reads = names.into_iter().map(|name| async move {
-        match found.get(&name) {
-            Some(entry) => Ok(Some(Arc::clone(entry))),
-            None => Ok(usable(registry::find_table(store, &name).await)?.map(Arc::new)),
+    let ids: Vec<TableId> = known.map(|entry| entry.value.id).collect();
+    let found = registry::read_each_table(store, ids).await?.into_iter();
+    let found = found.filter_map(|record| record.ok().flatten());
+    let mut found: BTreeMap<TableName, TableEntry> = found
+        .map(|entry| (entry.value.name.clone(), entry))
+        .collect_tree();
+    let reads = names.into_iter().map(|name| {
+        let found = found.remove(&name);
+        async move {
+            let record = match found {
+                Some(entry) => Ok(Some(entry)),
+                None => registry::find_table(store, &name).await,
+            };
+            (name, record)
         }
     });
     // `buffered` keeps the order of the names.
-    let reads = stream::iter(reads).buffered(CONCURRENT_READS);
-    reads
-        .try_filter_map(|entry| std::future::ready(Ok(entry)))
-        .try_collect()
-        .await
-}
-
-/// The existing tables among these ids.
-pub(crate) async fn tables(
-    store: &dyn Coordination,
-    ids: Vec<TableId>,
-) -> Result<BTreeMap<TableId, Arc<TableEntry>>, Error> {
-    let found = registry::read_each_table(store, ids.iter().copied()).await?;
-    let mut tables = BTreeMap::new();
-    for (id, table) in ids.into_iter().zip(found) {
-        let table = usable(table.map_err(Error::from))?;
-        tables.extend(table.map(|entry| (id, Arc::new(entry))));
+    let mut reads = stream::iter(reads).buffered(CONCURRENT_READS);
+    let mut tables = Vec::new();
+    let mut damaged = Vec::new();
+    while let Some((name, record)) = reads.next().await {
+        match record {
+            Err(Error::Record(_)) => damaged.push(name),
+            record => tables.extend(record?.map(Arc::new)),
+        }
     }
-    Ok(tables)
+    Ok((tables, damaged))
 }
 
 /// The cluster's further ids in the backup store, with the version of their znode.
@@ -82,22 +77,12 @@ pub(crate) async fn backup_ids(
     let Some(znode) = store.get(&Node::BackupIds.path()).await? else {
         return Ok((BackupIdsRecord::default(), None));
     };
-    let record = decode_at(&Node::BackupIds, &znode.data).map_err(Error::from);
-    Ok((
-        usable(record.map(Some))?.unwrap_or_default(),
-        Some(znode.stat.version),
-    ))
-}
-
-/// Logs an invalid record and treats it as absent, so that it does not hide the others.
-fn usable<R>(read: Result<Option<R>, Error>) -> Result<Option<R>, Error> {
-    match read {
-        Err(Error::Record(error)) => {
-            error!(%error, "can't use a record in ZooKeeper");
-            Ok(None)
-        }
-        read => read,
-    }
+    // An invalid record must not keep the router from reading the others.
+    let record = decode_at(&Node::BackupIds, &znode.data).unwrap_or_else(|error| {
+        error!(%error, "can't use a record in ZooKeeper");
+        BackupIdsRecord::default()
+    });
+    Ok((record, Some(znode.stat.version)))
 }
 
 /// The hold of `ok-to-stop` and its version. A damaged one counts as none, so that the next one mends it.

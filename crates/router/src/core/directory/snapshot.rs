@@ -22,6 +22,8 @@ pub(crate) struct Snapshot {
     tables: BTreeMap<TableId, Arc<TableEntry>>,
     /// Most changes keep all names, so snapshots share them.
     names: Arc<FxHashMap<Arc<str>, TableId>>,
+    /// The tables whose record can't be read. They exist, but nothing else is known of them.
+    pub(crate) damaged: BTreeSet<TableId>,
     pub(crate) members: BTreeMap<NodeId, MemberRecord>,
     pub(crate) live: BTreeSet<NodeId>,
     /// See [`BackupIdsRecord`](coordination::records::BackupIdsRecord).
@@ -47,6 +49,7 @@ impl Snapshot {
 
     /// Stores the record of a table, or removes the table if there is none.
     pub(crate) fn set_table(&mut self, id: TableId, entry: Option<Arc<TableEntry>>) {
+        self.damaged.remove(&id);
         let Some(entry) = entry else {
             self.remove_table(id);
             return;
@@ -61,8 +64,16 @@ impl Snapshot {
         self.tables.insert(id, entry);
     }
 
+    pub(crate) fn set_damaged(&mut self, id: TableId) {
+        self.remove_table(id);
+        if !mutant!(DamagedTableIsAbsent) {
+            self.damaged.insert(id);
+        }
+    }
+
     pub(crate) fn set_tables(&mut self, entries: impl IntoIterator<Item = Arc<TableEntry>>) {
         self.tables.clear();
+        self.damaged.clear();
         self.names = Arc::default();
         for entry in entries {
             self.set_table(entry.value.id, Some(entry));

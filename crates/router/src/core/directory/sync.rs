@@ -16,9 +16,9 @@ use futures::{StreamExt as _, stream};
 use model::{CollectTree as _, Shard, TableId, TableName, split};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
-use tracing::{debug, warn};
+use tracing::{debug, error, warn};
 
-use super::{Directory, Found, Lookup, Snapshot, read, unavailable};
+use super::{Directory, Found, Lookup, Snapshot, read, unavailable, unavailable_or_damaged};
 use crate::core::leaders::Leaders;
 use rpc::ConnectionPool;
 
@@ -154,11 +154,21 @@ impl DirectorySync<'_> {
         if dirty.all_tables {
             let listing = registry::read_tables(store).await?;
             snapshot.set_tables(listing.entries.into_values().map(Arc::new));
+            for error in listing.unreadable {
+                if let Ok(Node::Table(id)) = Node::parse(&error.path) {
+                    snapshot.set_damaged(id);
+                }
+            }
         } else {
-            let ids: Vec<TableId> = dirty.tables.iter().copied().collect();
-            let mut read = read::tables(store, ids.clone()).await?;
-            for id in ids {
-                snapshot.set_table(id, read.remove(&id));
+            let records = registry::read_each_table(store, dirty.tables.clone()).await?;
+            for (&id, record) in dirty.tables.iter().zip(records) {
+                match record {
+                    Ok(entry) => snapshot.set_table(id, entry.map(Arc::new)),
+                    Err(error) => {
+                        error!(%error, "can't use a record in ZooKeeper");
+                        snapshot.set_damaged(id);
+                    }
+                }
             }
         }
         if dirty.members {
@@ -244,13 +254,8 @@ impl DirectorySync<'_> {
 
     /// Reads the table of a name and stores it in the copy.
     async fn read_name(&self, store: &dyn Coordination, name: &TableName) -> Found {
-        let found = match registry::find_table(store, name).await {
-            Ok(found) => found.map(Arc::new),
-            Err(Error::Record(error)) => {
-                return Err(api::Error::new(api::Reason::Corruption, error.to_string()));
-            }
-            Err(error) => return Err(unavailable(error)),
-        };
+        let found = registry::find_table(store, name).await;
+        let found = found.map_err(unavailable_or_damaged)?.map(Arc::new);
         let current = self.directory.snapshot();
         let known = current.by_name(name.as_str());
         if known != found.as_ref() {

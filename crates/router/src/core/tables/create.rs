@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::Wait;
 use crate::core::admin::Admin;
 use crate::core::directory::lost::is_internal;
-use crate::core::directory::{TableEntry, nodes_of, read, unavailable};
+use crate::core::directory::{TableEntry, nodes_of, read, unavailable, unavailable_or_damaged};
 use crate::core::placement::{self, Candidate, home};
 use crate::core::session::Session;
 
@@ -103,7 +103,7 @@ async fn record(
     let mut last_owner = None;
     loop {
         let existing = registry::find_table(store, name).await;
-        if let Some(existing) = existing.map_err(unavailable)? {
+        if let Some(existing) = existing.map_err(unavailable_or_damaged)? {
             return Err(taken(&existing));
         }
         if !table.id.is_some_and(|id| is_internal(name, id))
@@ -112,7 +112,8 @@ async fn record(
         {
             return Err(taken(&existing));
         }
-        let cluster = registry::read_cluster(store).await.map_err(unavailable)?;
+        let cluster = registry::read_cluster(store).await;
+        let cluster = cluster.map_err(unavailable_or_damaged)?;
         let cluster =
             cluster.ok_or_else(|| unavailable("ZooKeeper has lost the cluster's identity"))?;
         // The placement is chosen after the version of /cluster was read. If that version has

@@ -9,6 +9,7 @@ use model::limits::MAX_LIST_PAGE;
 use tokio::time::{Instant, timeout_at};
 
 use crate::core::admin::Admin;
+use crate::core::directory::lost::is_internal;
 use crate::core::directory::{Snapshot, TableEntry, read, unavailable};
 use crate::core::session::Session;
 
@@ -19,7 +20,7 @@ pub(crate) struct TablePage {
     pub(crate) next: Option<TableName>,
     /// Why the page may be outdated, or empty.
     pub(crate) outdated: String,
-    /// The held names in the page's range, sorted.
+    /// The names in the page's range that are held, or whose record is damaged. They are sorted.
     pub(crate) held: Vec<TableName>,
 }
 
@@ -40,6 +41,8 @@ pub(crate) async fn list(
     let limit = limit.min(MAX_LIST_PAGE);
     match page(admin, after, limit, deadline).await {
         Ok(page) => with_lost_tables(admin, page, after, limit, deadline).await,
+        // Only ZooKeeper knows the names of damaged tables.
+        Err(error) if !admin.directory.snapshot().damaged.is_empty() => Err(error),
         Err(error) => {
             let (snapshot, reason) = admin.directory.remembered(error)?;
             let mut page = remembered_page(&snapshot, after, limit, reason);
@@ -64,7 +67,7 @@ async fn with_lost_tables(
     admin.directory.await_census(deadline).await?;
     let deadline = admin.store_deadline(deadline);
     for name in admin.directory.possible_names() {
-        if name.as_str() <= after || page.ends_before(&name) {
+        if name.as_str() <= after || page.ends_before(&name) || page.held.contains(&name) {
             continue;
         }
         let Err(position) = page.tables.binary_search_by(|it| it.value.name.cmp(&name)) else {
@@ -77,6 +80,7 @@ async fn with_lost_tables(
             Ok(None) | Err(_) => {}
         }
     }
+    page.held.sort_unstable();
     if page.tables.len() > limit {
         page.tables.truncate(limit);
         page.next = page.tables.last().map(|it| it.value.name.clone());
@@ -132,11 +136,12 @@ async fn read_page(
     let page: Vec<TableName> = names.into_iter().take(limit).collect();
     let next = page.last().filter(|_| more).cloned();
     let known = admin.directory.snapshot();
-    let tables = read::tables_of(store, page, &known).await?;
+    let (tables, mut damaged) = read::tables_of(store, page, &known).await?;
+    damaged.retain(|name| !known.damaged.iter().any(|&id| is_internal(name, id)));
     Ok(TablePage {
         tables,
         next,
         outdated: String::new(),
-        held: Vec::new(),
+        held: damaged,
     })
 }

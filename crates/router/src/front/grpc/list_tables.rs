@@ -22,7 +22,8 @@ pub(crate) async fn list_tables(
         .await?;
     let mut page = database.list_tables(call, &request.after, limit).await?;
     if page.outdated.is_empty() && !page.held.is_empty() {
-        "ZooKeeper has lost tables that may return, see status".clone_into(&mut page.outdated);
+        "ZooKeeper has lost tables that may return, or has damaged records: see status"
+            .clone_into(&mut page.outdated);
     }
     Ok(ListTablesResponse {
         tables: page

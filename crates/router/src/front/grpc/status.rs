@@ -150,6 +150,7 @@ fn places(database: &Database, status: &Status) -> StatusResponse {
             .backup_encryption
             .clone()
             .map(backup_keys::encryption),
+        damaged_tables: status.snapshot.damaged.len() as u32,
         held_names: status.held_names.iter().map(ToString::to_string).collect(),
         revoked_keys: keyring.map_or(0, |it| it.revoked().len() as u32),
         maintenance: status.maintenance.clone().map(|it| Maintenance {

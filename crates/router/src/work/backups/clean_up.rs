@@ -186,7 +186,7 @@ impl Pass<'_> {
             if own_cluster(admin)? == table.0
                 && share::keep_millis(admin) == Some(keep)
                 && !describe::is_written(admin, folder.id)?
-                && on_demand::restored_to(admin, folder.id).is_none()
+                && on_demand::reason_to_keep(admin, folder.id).is_none()
             {
                 folder.withdraw().await?;
                 folder.purge().await?;

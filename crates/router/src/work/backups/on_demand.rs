@@ -358,10 +358,8 @@ pub(crate) async fn delete(admin: &BackupAdmin, backup: &Backup) -> Result<(), E
             "cluster {cluster} may still write this history: turn it off there, or wait ten minutes if that cluster is gone"
         )));
     }
-    if let Some(target) = restored_to(admin, id) {
-        return Err(Error::BackupInUse(format!(
-            "the backup is being restored to table {target}"
-        )));
+    if let Some(reason) = reason_to_keep(admin, id) {
+        return Err(Error::BackupInUse(format!("the backup {reason}")));
     }
     folder.withdraw().await?;
     let purged = spawn_owned(async move {
@@ -373,8 +371,12 @@ pub(crate) async fn delete(admin: &BackupAdmin, backup: &Backup) -> Result<(), E
     Ok(())
 }
 
-/// A table that loads this archive.
-pub(super) fn restored_to(admin: &Admin, id: ArchiveId) -> Option<TableName> {
+/// Says that a table loads this archive, or may use it. The text continues a sentence about it.
+pub(super) fn reason_to_keep(admin: &Admin, id: ArchiveId) -> Option<String> {
+    let snapshot = admin.directory.snapshot();
+    if !snapshot.damaged.is_empty() && !mutant!(DamagedTableUsesNoBackup) {
+        return Some("may be in use by a table whose znode is damaged: see status".to_owned());
+    }
     let restores = |table: &Table| {
         let loading = table
             .features
@@ -385,11 +387,6 @@ pub(super) fn restored_to(admin: &Admin, id: ArchiveId) -> Option<TableName> {
         loading
             .is_some_and(|it| matches!(it.from, LoadFrom::Archive { archive, .. } if archive == id))
     };
-    admin
-        .directory
-        .snapshot()
-        .tables()
-        .map(|it| &it.value)
-        .find(|it| restores(it))
-        .map(|it| it.name.clone())
+    let target = snapshot.tables().find(|it| restores(&it.value))?;
+    Some(format!("is being restored to table {}", target.value.name))
 }

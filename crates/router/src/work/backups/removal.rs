@@ -153,8 +153,8 @@ async fn refuse_if_in_use(admin: &BackupAdmin, folder: &Folder) -> Result<(), Er
             "table {name} still writes this history: end it with `minidynamo backup disable {name}`"
         ));
     }
-    if let Some(target) = on_demand::restored_to(admin, id) {
-        return refuse(format!("it is being restored to table {target}"));
+    if let Some(reason) = on_demand::reason_to_keep(admin, id) {
+        return refuse(format!("it {reason}"));
     }
     let is_own_backup = id.cluster == own_cluster(admin)? && !record::is_continuous(id.number);
     if !is_own_backup && folder.may_have_writer(admin.now_millis()).await? {

@@ -78,6 +78,21 @@ impl Run {
             .then_some((open, stream))
     }
 
+    /// Says why there is no source, and what to do.
+    fn lack_of_source(&self) -> Option<&'static str> {
+        if self.source().is_some() {
+            return None;
+        }
+        let directory = &self.database.directory;
+        let table = self.trigger.table_id;
+        let is_unlisted = directory.snapshot().by_id(table).is_none();
+        Some(if is_unlisted && directory.may_return(table) {
+            "it waits for its table, whose record in ZooKeeper is lost or damaged: see status"
+        } else {
+            "its table or stream was deleted, with all unread records: delete the trigger"
+        })
+    }
+
     pub(super) fn change(&self, edit: impl FnOnce(&mut Progress)) {
         edit(&mut self.progress.lock());
         self.changed.notify_one();
@@ -131,7 +146,7 @@ impl Run {
 
     /// What to save.
     pub(super) fn records(&self) -> (State, Positions) {
-        let is_gone = self.source().is_none();
+        let lack = self.lack_of_source();
         let progress = self.progress.lock();
         let (mut state, mut shards) = (progress.state.clone(), progress.shards.values());
         state.behind_millis = shards.clone().filter_map(|it| it.behind_millis).min();
@@ -139,9 +154,7 @@ impl Run {
         let end = if progress.positions.after.is_empty() {
             Some("its stream is disabled, and has no more records: delete the trigger")
         } else {
-            is_gone.then_some(
-                "its table or stream was deleted, with all unread records: delete the trigger",
-            )
+            lack
         };
         if let Some(end) = end {
             (state.is_failing, state.last_error) = (true, Some(end.to_owned()));

@@ -193,6 +193,7 @@ async fn run_shards(run: &Arc<Run>) {
     let gauge: Arc<LagGauge> = Arc::new(move || gauged.lag().max(waiting_time()));
     let reported = Gauged::new(&admin.reports.trigger_gauges, &run.trigger.uuid, gauge);
     let mut tables = admin.directory.changes();
+    let mut lost_tables = admin.directory.lost.subscribe();
     let (mut shards, mut source, mut may_start) = (Shards::default(), run.source(), true);
     loop {
         if std::mem::take(&mut may_start) {
@@ -223,6 +224,8 @@ async fn run_shards(run: &Arc<Run>) {
                     shards.wake_where(|shard| is_reconfigured || new.shard(shard).is_none());
                 }
             }
+            // The table may have turned out to be deleted.
+            Ok(()) = lost_tables.changed(), if source.is_none() => run.changed.notify_one(),
             hinted = changes.next() => {
                 run.note_hints(&hinted);
                 shards.wake(&hinted);

@@ -252,6 +252,37 @@ async fn a_damaged_file_fails_the_restore_and_its_table_never_serves() {
     things.call("DeleteTable", again).await;
 }
 
+#[tokio::test]
+async fn no_backup_is_deleted_while_a_table_that_may_use_it_is_damaged() {
+    let (things, _store) = Things::with_store(|_| {}).await;
+    let backup = things.begin_backup().await;
+    things.until_available(&backup).await;
+    let other = things.router.create("other", 1).await.unwrap();
+    let path = format!("/tables/{}", other.summary.unwrap().id);
+    let session = things.cluster.store.session();
+    let store: &dyn coordination::Coordination = &*session;
+    let damaged = store.set(&path, "garbage".into(), coordination::ANY_VERSION);
+    damaged.await.unwrap();
+    let metrics = things.router.router.metrics();
+    eventually("the damage is noticed", async || {
+        metrics().damaged_tables == 1
+    })
+    .await;
+    let deleted = things.attempt("DeleteBackup", backup).await;
+    let refusal = deleted.expect_err("the backup is deleted");
+    assert!(refusal.contains("znode is damaged"), "{refusal}");
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn deleting_a_backup_beside_a_damaged_table_is_noticed() {
+    mutants::assert_noticed(
+        mutants::Mutant("DamagedTableUsesNoBackup"),
+        no_backup_is_deleted_while_a_table_that_may_use_it_is_damaged,
+        "the backup is deleted",
+    );
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_table_is_restored_to_its_past_also_after_its_deletion() {
     let (things, store) = Things::with_store(|_| {}).await;
