@@ -66,6 +66,18 @@ async fn three_regions_keep_their_writes_when_one_is_cut_off_or_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "it takes minutes, so scripts/soak runs it"]
+async fn the_pages_repair_damaged_znodes_and_a_lease() {
+    run("repairs.py").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "it takes minutes, so scripts/soak runs it"]
+async fn the_page_replaces_a_server_with_one_that_has_encrypted_disks() {
+    run("encrypted_disks.py").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "it needs the last release, which scripts/upgrade builds"]
 async fn a_cluster_is_upgraded_by_the_collection_and_goes_back() {
     run("adoption.py").await;

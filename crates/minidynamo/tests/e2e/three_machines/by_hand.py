@@ -20,9 +20,8 @@ from lab import (
     until,
     zookeeper_mode,
 )
-from recovery_page import Section
+from recovery_page import Section, empty_zookeeper
 
-PAGE, TITLE = "operating/lost-machines.md", "Replacing two dead machines"
 FILES_PAGE = "reference/machines.md"
 *DEAD, SURVIVOR = SERVERS
 NEW = ["10.0.0.5", "10.0.0.6"]
@@ -89,7 +88,7 @@ def fill(lab: Lab) -> None:
 
 
 def procedure(lab: Lab) -> Section:
-    section = Section(lab, TITLE, page=PAGE)
+    section = Section(lab, "Replacing two dead machines")
     section.definitions = re.sub(r"minidynamo_\S+\.deb", lab.package.name, section.definitions)
     # The machines have this computer's Java, and no source of packages.
     section.definitions = section.definitions.replace(" default-jre-headless", "")
@@ -120,9 +119,8 @@ def await_the_trigger(lab: Lab) -> None:
 
 
 def lose_the_data_of_two_members(lab: Lab) -> None:
-    [empty] = [it for it in blocks("operating/lost-zookeeper-data.md", "sh") if "stop minidynamo-zookeeper" in it]
     for address in DEAD:
-        lab.machines[address].run(empty)
+        empty_zookeeper(lab.machines[address])
     procedure_with_old_addresses(lab, START_FIRST_MEMBER).follow(START_SECOND_MEMBER)
     await_the_trigger(lab)
 
