@@ -88,7 +88,6 @@ impl Log {
         (log.emitted, log.persisted) = (last, last);
         (log.committed, log.handed, log.applied) = (applied, applied, applied);
         log.settled.0 = log.preceding.index;
-        log.settle();
         log
     }
 

@@ -449,6 +449,22 @@ fn an_applied_entry_that_the_log_has_otherwise_begins_the_log_anew() {
 }
 
 #[test]
+fn restored_entries_that_are_applied_do_not_stay_in_memory() {
+    let restored = Restored {
+        hard_state: HardState {
+            term: Term(1),
+            vote: None,
+        },
+        entries: entries(1, &[1, 1, 1]),
+        applied: Index(2),
+        applied_term: Term(1),
+        ..Restored::default()
+    };
+    let replica = Replica::new(config(1, group(3)), restored).unwrap();
+    assert_eq!(replica.first_in_memory(), Index(3));
+}
+
+#[test]
 fn what_was_restored_and_contradicts_itself_is_refused_with_a_reason() {
     let good = Restored {
         hard_state: HardState {

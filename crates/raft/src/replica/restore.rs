@@ -99,6 +99,8 @@ impl Replica {
             stopped: None,
         };
         replica.restart_election_timer();
+        // The restored entries may begin long before the applied one.
+        replica.trim();
         Ok(replica)
     }
 

@@ -33,7 +33,6 @@ struct Seen {
     applied: Index,
     /// The last index that is no longer needed in memory.
     unneeded: Index,
-    first_in_memory: Index,
 }
 
 impl Bounded {
@@ -67,14 +66,11 @@ impl Invariant for Bounded {
                 process: turn.process,
                 applied,
                 unneeded,
-                first_in_memory: first,
             };
             let Some(before) = self.seen.insert((turn.host, shard), now) else {
                 continue;
             };
-            // Earlier entries come back only if the node has started again, within the same
-            // process.
-            let is_same = before.process == turn.process && before.first_in_memory <= first;
+            let is_same = before.process == turn.process;
             // Only entries that were unneeded before and after the turn count, so that the order of
             // events within the turn doesn't matter.
             let unneeded = unneeded.min(before.unneeded);
