@@ -3,7 +3,7 @@
 //     node examples/shop.mjs              # shows what it can do
 //     node examples/shop.mjs --orders 50  # places 50 orders, then checks that nothing is lost
 //
-// Needs Node.js 18 or newer, and `npm install @aws-sdk/client-dynamodb @aws-sdk/lib-dynamodb`.
+// Needs Node.js 26 or newer, and `npm install @aws-sdk/client-dynamodb @aws-sdk/lib-dynamodb`.
 // docs/reference/dynamodb.md shows the environment variables that name the server. Without an endpoint, the
 // shop uses http://127.0.0.1:8000.
 

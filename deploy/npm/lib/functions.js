@@ -165,4 +165,4 @@ function context(name) {
   };
 }
 
-module.exports = { Functions };
+exports.Functions = Functions;

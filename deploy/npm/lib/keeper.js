@@ -189,4 +189,5 @@ function reserve(port) {
   return new Promise((resolve) => socket.on("close", resolve).on("error", resolve));
 }
 
-module.exports = { Keeper, Pool };
+exports.Keeper = Keeper;
+exports.Pool = Pool;

@@ -3,7 +3,10 @@
 
 /** @param {unknown} value */
 const isPath = (value) => typeof value === "string" && value !== "";
-/** @type {(value: unknown) => value is object} */
+/**
+ * @param {unknown} value
+ * @returns {value is object}
+ */
 const isRecord = (value) => typeof value === "object" && value !== null && !Array.isArray(value);
 
 /** @typedef {[string, (value: any) => boolean]} Rule */

@@ -68,4 +68,4 @@ class Pause {
   }
 }
 
-module.exports = { Pause };
+exports.Pause = Pause;

@@ -93,4 +93,4 @@ class Report {
   }
 }
 
-module.exports = { Report };
+exports.Report = Report;

@@ -17,8 +17,6 @@ const CONSOLE = /open the console in a browser: (\S+)/;
 /** A flooded log may drop that line, which must not fail the start. */
 const CONSOLE_TIMEOUT = 5000;
 const STOP_TIMEOUT = 10_000;
-/** @type {typeof Symbol.asyncDispose} */
-const DISPOSE = Symbol.asyncDispose ?? Symbol.for("nodejs.asyncDispose");
 
 /** @type {Set<import("node:child_process").ChildProcess>} */
 const running = new Set();
@@ -184,11 +182,15 @@ async function startServer(options) {
     // The seed's items would reach the functions before the program has the server's address.
     if (port && !options.dbPath) await result.reset();
     functions.isOpen = true;
-    return Object.assign(result, { stop, [DISPOSE]: stop });
+    return Object.assign(result, { stop, [Symbol.asyncDispose]: stop });
   } catch (error) {
     await stop();
     throw error;
   }
 }
 
-module.exports = { LOG_CHARACTERS, ServerProcess, describeServer, launch, startServer };
+exports.LOG_CHARACTERS = LOG_CHARACTERS;
+exports.ServerProcess = ServerProcess;
+exports.describeServer = describeServer;
+exports.launch = launch;
+exports.startServer = startServer;

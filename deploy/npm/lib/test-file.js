@@ -95,4 +95,6 @@ async function closePrevious() {
   await file?.close();
 }
 
-module.exports = { HOOK_TIMEOUT, TestFile, closePrevious };
+exports.HOOK_TIMEOUT = HOOK_TIMEOUT;
+exports.TestFile = TestFile;
+exports.closePrevious = closePrevious;

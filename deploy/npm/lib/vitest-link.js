@@ -47,4 +47,4 @@ class Link {
   }
 }
 
-module.exports = { Link };
+exports.Link = Link;

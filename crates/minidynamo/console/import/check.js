@@ -129,7 +129,7 @@ export function checkItem(table, item) {
     try {
       return nameBytes(name) + sizeOf(value, 1);
     } catch (error) {
-      throw new Error(`Check ${quoted(name)}. ${error instanceof Error ? error.message : error}`);
+      throw new Error(`Check ${quoted(name)}. ${error instanceof Error ? error.message : error}`, { cause: error });
     }
   });
   if (sum(sizes) > MOST_ITEM_BYTES) throw new Error("The item is larger than 400 KiB.");

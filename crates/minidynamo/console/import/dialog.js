@@ -63,7 +63,7 @@ async function putAll(table, items, stop, progress) {
     advance(0);
     await writeAll(table, items.map((Item) => ({ PutRequest: { Item } })), stop, advance);
   } catch (error) {
-    throw new Error(`${sentence(error)} Imported at least ${number(written)} of ${count(items.length, "item")}, which stay. Another import writes all of them again.`);
+    throw new Error(`${sentence(error)} Imported at least ${number(written)} of ${count(items.length, "item")}, which stay. Another import writes all of them again.`, { cause: error });
   } finally {
     patch(progress);
   }

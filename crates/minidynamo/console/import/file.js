@@ -71,7 +71,7 @@ export async function checkedItems(table, entries) {
       const item = read();
       items.set(checkItem(table, item), item);
     } catch (error) {
-      throw new Error(`Line ${line}, item ${position + 1}: ${error instanceof Error ? error.message : error}`);
+      throw new Error(`Line ${line}, item ${position + 1}: ${error instanceof Error ? error.message : error}`, { cause: error });
     }
   }
   return [...items.values()];

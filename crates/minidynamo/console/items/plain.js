@@ -29,7 +29,7 @@ export function parseJson(text) {
   try {
     return JSON.parse(text);
   } catch (error) {
-    throw new Error(`That is not JSON: ${error instanceof Error ? error.message : error}`);
+    throw new Error(`That is not JSON: ${error instanceof Error ? error.message : error}`, { cause: error });
   }
 }
 

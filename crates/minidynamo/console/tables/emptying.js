@@ -72,7 +72,7 @@ async function deleteAll(table, stop, progress) {
     for await (const keys of keyPages(table, stop)) await writeAll(table, keys.map((Key) => ({ DeleteRequest: { Key } })), stop, advance);
     isEmpty = (await keyPages(table, stop).next()).done;
   } catch (error) {
-    throw new Error(`${sentence(error)} Deleted at least ${count(deleted, "item")}. The table may still have others.`);
+    throw new Error(`${sentence(error)} Deleted at least ${count(deleted, "item")}. The table may still have others.`, { cause: error });
   }
   if (!isEmpty) throw new Error(`Deleted ${count(deleted, "item")}, but the table is not empty, because clients have written to it meanwhile.`);
   return deleted;

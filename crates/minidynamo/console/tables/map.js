@@ -24,7 +24,7 @@ const KINDS = {
  * What a node is for a shard.
  * @param {Shard} shard
  * @param {string} node
- * @returns {{kind: keyof KINDS, text: string} | undefined}
+ * @returns {{kind: keyof typeof KINDS, text: string} | undefined}
  */
 function roleOf(shard, node) {
   const replica = shard.replicas.find((it) => it.node === node);
