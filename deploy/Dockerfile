@@ -1,7 +1,7 @@
 # From the root of the repository: docker build -f deploy/Dockerfile -t minidynamo .
 # In place of amazon/dynamodb-local:  docker build -f deploy/Dockerfile --target local -t minidynamo-local .
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /source
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \

@@ -14,7 +14,7 @@ jobs:
     runs-on: macos-15
     timeout-minutes: 90
     env:
-      RUSTUP_TOOLCHAIN: "1.95"
+      RUSTUP_TOOLCHAIN: "1.100"
       AWS_ACCESS_KEY_ID: dummy
       AWS_SECRET_ACCESS_KEY: dummy
       AWS_EC2_METADATA_DISABLED: "true"

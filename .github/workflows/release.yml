@@ -42,7 +42,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     env:
-      RUSTUP_TOOLCHAIN: "1.95"
+      RUSTUP_TOOLCHAIN: "1.100"
       TARGETS: --target x86_64-unknown-linux-${{ matrix.libc }} --target aarch64-unknown-linux-${{ matrix.libc }}
     steps:
       - uses: actions/checkout@v4
@@ -67,7 +67,7 @@ jobs:
     continue-on-error: true
     timeout-minutes: 150
     env:
-      RUSTUP_TOOLCHAIN: "1.95"
+      RUSTUP_TOOLCHAIN: "1.100"
     steps:
       - uses: actions/checkout@v4
         with:
@@ -77,7 +77,7 @@ jobs:
           python-version: "3.11"
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: 26
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update
       - run: scripts/release archive wheel npm
       - name: Install the packages, and run the README's session
@@ -105,7 +105,7 @@ jobs:
           python-version: "3.11"
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: 26
       - uses: actions/download-artifact@v4
         with:
           pattern: packages-*
@@ -119,7 +119,7 @@ jobs:
           scripts/console-session /usr/bin/minidynamo
       - name: Install the packages for musl in Alpine, and run the README's session
         run: |
-          docker run --rm --init -v "$PWD:/checkout" -w /checkout -e VERSION="${GITHUB_REF_NAME#v}" node:22-alpine \
+          docker run --rm --init -v "$PWD:/checkout" -w /checkout -e VERSION="${GITHUB_REF_NAME#v}" node:26-alpine \
             sh -c 'apk add bash python3 tar && .github/try-packages packages "$VERSION" -musl'
 
   image:

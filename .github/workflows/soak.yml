@@ -20,7 +20,7 @@ jobs:
     runs-on: ubuntu-24.04
     # The tests install Debian's packages, and need root for namespaces and mounts. --init reaps their orphans.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     timeout-minutes: 360
     env:

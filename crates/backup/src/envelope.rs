@@ -99,7 +99,7 @@ impl<'a> Envelope<'a> {
     /// The text of the content completes it.
     fn begin_checksum(&self) -> digest::Context {
         let mut checksum = digest::Context::new(&digest::SHA256);
-        checksum.update(self.key.map(String::from).unwrap_or_default().as_bytes());
+        checksum.update(self.key.map_or_default(String::from).as_bytes());
         checksum.update(self.hmac.as_deref().unwrap_or_default().as_bytes());
         checksum
     }
@@ -263,7 +263,7 @@ impl Repository {
             Ok(Some(Keyed { key: None, .. })) if self.encryption.active().is_some() => {
                 Ok(T::default())
             }
-            read => Ok(read?.map(|it| it.content).unwrap_or_default()),
+            read => Ok(read?.map_or_default(|it| it.content)),
         }
     }
 }

@@ -127,7 +127,7 @@ pub async fn verify(
         }
     }
     let oldest = copies.complete.first().map(|(_, it)| it);
-    let mut had = oldest.map(|it| it.start.clone()).unwrap_or_default();
+    let mut had = oldest.map_or_default(|it| it.start.clone());
     let mut follows_damage = false;
     let mut resolved = None;
     let mut lineage = Lineage::default();

@@ -358,9 +358,7 @@ struct FormatOnly {
 
 /// Serialises the types of this module. This can't fail, because their map keys are strings.
 fn to_json(value: &impl Serialize) -> Bytes {
-    serde_json::to_vec(value)
-        .map(Bytes::from)
-        .unwrap_or_default()
+    serde_json::to_vec(value).map_or_default(Bytes::from)
 }
 
 fn from_json<T: DeserializeOwned>(data: &[u8]) -> Result<T, RecordFault> {

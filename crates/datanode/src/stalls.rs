@@ -222,13 +222,13 @@ impl Stalls {
 
     /// How far indexes and TTL are behind. A node that is down leads no shard, so it has no lags.
     pub(crate) fn lags(&self, now: Now) -> Lags {
-        self.inspector().map(|it| it.lags(now)).unwrap_or_default()
+        self.inspector().map_or_default(|it| it.lags(now))
     }
 
     /// Names an index that is far behind, a reader that TTL waits for, and the checks that have stalled.
     pub(crate) fn troubles(&self) -> Vec<String> {
         let inspector = self.inspector();
-        inspector.map(|it| it.stall_troubles()).unwrap_or_default()
+        inspector.map_or_default(|it| it.stall_troubles())
     }
 
     /// All troubles of the node, for a reader that can't hold its replicas. `None` while it is down.

@@ -239,7 +239,7 @@ impl ReplaceItem {
                 },
                 _,
             ) => {
-                let wanted = Some(&self.write.item).filter(|_| self.write.change == Change::Put);
+                let wanted = (self.write.change == Change::Put).then_some(&self.write.item);
                 if present.as_ref() == wanted {
                     return Ok(Verdict::Leave(Outcome::Unchanged));
                 }

@@ -73,7 +73,8 @@ pub(crate) struct Item {
 
 impl Item {
     pub(crate) fn encode(&self) -> Result<Vec<u8>, Error> {
-        postcard::to_extend(self, vec![Self::FORMAT]).map_err(|error| Error(error.to_string()))
+        postcard::serialize_with_flavor(self, vec![Self::FORMAT])
+            .map_err(|error| Error(error.to_string()))
     }
 }
 

@@ -56,7 +56,7 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>, commit: Option<&str>) 
             dispatch(cli, commit),
         ),
         Err(error) if error.kind() == clap::error::ErrorKind::DisplayVersion => {
-            let commit = commit.map(|it| format!(" ({it})")).unwrap_or_default();
+            let commit = commit.map_or_default(|it| format!(" ({it})"));
             let version = env!("CARGO_PKG_VERSION");
             (
                 false,

@@ -27,13 +27,13 @@ pub fn encode(value: &impl Serialize) -> Bytes {
 
 /// Appends the encoding of a value.
 pub fn encode_to(value: &impl Serialize, buffer: Vec<u8>) -> Vec<u8> {
-    // Serialising plain structs into a growing vector can't fail. As a writer, it copies whole slices.
-    postcard::to_io(value, buffer).unwrap_or_default()
+    // Serialising plain structs into a growing vector can't fail.
+    postcard::serialize_with_flavor(value, buffer).unwrap_or_default()
 }
 
 /// The number of bytes that [`encode_to`] would add.
 pub fn encoded_len(value: &impl Serialize) -> usize {
-    postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default()).unwrap_or(0)
+    postcard::serialized_size(value).unwrap_or(0)
 }
 
 /// The inverse of [`encode_to`]. The bytes must be the encoding of exactly one value.

@@ -73,24 +73,34 @@ macro_rules! id {
 
 id!(
     /// A cluster. Drawn when the first process finds an empty coordination store.
-    ClusterId, u64, 16
+    ClusterId,
+    u64,
+    16
 );
 id!(
     /// A data node. Stored in its data directory, so a node with an emptied directory gets a new
     /// id.
-    NodeId, u64, 16
+    NodeId,
+    u64,
+    16
 );
 id!(
     /// A router. It draws a new id for each session with the coordination store.
-    RouterId, u64, 16
+    RouterId,
+    u64,
+    16
 );
 id!(
     /// A table. A table that is recreated under the same name gets a new id.
-    TableId, u64, 16
+    TableId,
+    u64,
+    16
 );
 id!(
     /// A transaction.
-    TransactionId, u128, 32
+    TransactionId,
+    u128,
+    32
 );
 
 /// One shard of one table, which is also the name of its Raft group. Prints as `table/number`.

@@ -78,9 +78,7 @@ impl Item {
         let mut buffer = Vec::with_capacity(value_len + intent_len + 40);
         buffer.push(FORMAT);
         // Serialising plain structs into a growing vector can't fail.
-        postcard::to_extend(self, buffer)
-            .map(Bytes::from)
-            .unwrap_or_default()
+        postcard::serialize_with_flavor(self, buffer).map_or_default(Bytes::from)
     }
 
     /// The inverse of [`Item::encode`].

@@ -29,7 +29,7 @@ fn candidate(number: u64, table: &KeySchema, index: Option<&Index>) -> Option<Ke
     };
     let own = Key {
         partition: value(&table.partition),
-        sort: table.sort.as_ref().map(value).unwrap_or_default(),
+        sort: table.sort.as_ref().map_or_default(value),
     };
     let Some(index) = index else {
         return Some(own);

@@ -111,6 +111,7 @@ pub(crate) fn open(
     ))
 }
 
+#[expect(deprecated, reason = "decision 8 chooses `ring`")]
 pub(crate) fn install_tls() {
     // This fails only if the process already has a provider.
     let _ = rustls::crypto::ring::default_provider().install_default();

@@ -171,7 +171,7 @@ impl Membership {
     #[must_use]
     pub fn encode(&self) -> Bytes {
         // Encoding only fails for sequences of unknown length.
-        postcard::to_stdvec(self).unwrap_or_default().into()
+        postcard::to_vec(self).unwrap_or_default().into()
     }
 
     /// The inverse of [`Membership::encode`]. `None` if the bytes are damaged.

@@ -46,4 +46,4 @@ pub use timing::Timing;
 pub type Waiting = multiplexer::Waiting<operate::Operate>;
 
 /// A list that mostly has one member, and then needs no allocation.
-pub type Few<T> = smallvec::SmallVec<[T; 1]>;
+pub type Few<T> = smallvec::SmallVec<T, 1>;

@@ -137,7 +137,7 @@ impl ConnectionPool {
         operation: Operation,
         deadline: Instant,
     ) -> Result<Waiting, NotSent> {
-        let mut submitted = self.submit_all(node, Few::from_buf([operation]), deadline);
+        let mut submitted = self.submit_all(node, Few::from([operation]), deadline);
         submitted.pop().unwrap_or(Err(NotSent::Unreachable))
     }
 

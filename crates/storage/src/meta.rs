@@ -327,13 +327,11 @@ record!(TokenRecord, "token", 1);
 
 pub(crate) fn encode<T: Serialize>(format: u8, value: &T) -> Bytes {
     // Exactly the size, because the store keeps the whole buffer until its next flush.
-    let size = postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default());
+    let size = postcard::serialized_size(value);
     let mut buffer = Vec::with_capacity(1 + size.unwrap_or(0));
     buffer.push(format);
     // Serialising plain structs into a growing vector can't fail.
-    postcard::to_extend(value, buffer)
-        .map(Bytes::from)
-        .unwrap_or_default()
+    postcard::serialize_with_flavor(value, buffer).map_or_default(Bytes::from)
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(

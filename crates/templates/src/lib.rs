@@ -221,7 +221,7 @@ pub fn read(templates: &[Template], parameters: &Parameters) -> Result<Applicati
     let mut found = found.map_err(|Error { at, text }| {
         // A part that is missing may be the cause.
         let part = warnings.iter().find(|it| it.contains(": a part of "));
-        let cause = part.map(|it| format!(". Also, {it}")).unwrap_or_default();
+        let cause = part.map_or_default(|it| format!(". Also, {it}"));
         secrets.hide_in(&at, &(text + &cause))
     })?;
     found.warnings = warnings.iter().map(|it| secrets.hide(it)).collect();

@@ -171,8 +171,7 @@ impl Stack<'_> {
                 let name = resource.location();
                 let name = name
                     .as_str()
-                    .map(|it| format!(" {}", quoted(it)))
-                    .unwrap_or_default();
+                    .map_or_default(|it| format!(" {}", quoted(it)));
                 format!("its template{name} is not found here. If that has tables, import it too")
             } else if is_table && !resource.is_table() {
                 format!("the type {} is not supported", quoted(kind))

@@ -67,6 +67,7 @@ pub(crate) struct Identity {
 
 impl Identity {
     /// Fails unless the files fit together, and are valid at the second `now`.
+    #[expect(deprecated, reason = "it takes the installed provider")]
     pub(crate) fn new(files: Files, now: u64) -> Result<Self, Error> {
         crate::install_provider();
         let ca = (Files::CA, files.ca.as_str());

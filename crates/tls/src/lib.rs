@@ -47,5 +47,10 @@ pub struct Error(String);
 /// and rustls panics if it must choose.
 pub fn install_provider() {
     // An error means that it is installed already.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = provider().install_default();
+}
+
+#[expect(deprecated, reason = "decision 8 chooses `ring`")]
+fn provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
 }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
@@ -76,7 +75,7 @@ pub(crate) fn certified(chain: File<'_>, key: File<'_>) -> Result<Arc<CertifiedK
     let certificates = certificates(chain)?;
     let secret = PrivateKeyDer::from_pem_slice(normalized(key.1).as_bytes())
         .map_err(|_| unusable(key.0, "it has no complete private key without a password"))?;
-    let secret = default_provider().key_provider.load_private_key(secret);
+    let secret = crate::provider().key_provider.load_private_key(secret);
     let secret = secret.map_err(|_| {
         let kinds = "RSA of 2048 to 4096 bits, ECDSA on P-256 or P-384, or Ed25519";
         unusable(
@@ -144,7 +143,7 @@ pub(crate) fn verify(
         roots,
         rest,
         UnixTime::since_unix_epoch(Duration::from_secs(seconds)),
-        default_provider().signature_verification_algorithms.all,
+        crate::provider().signature_verification_algorithms.all,
     )
 }
 

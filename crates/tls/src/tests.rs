@@ -92,6 +92,7 @@ async fn ping_trusting(trust: &Trust, address: &str, host: &str) -> String {
 }
 
 #[tokio::test]
+#[expect(deprecated, reason = "it takes the installed provider")]
 async fn only_members_reach_nodes() {
     let ours = authority();
     let own = files(&ours);
@@ -323,6 +324,7 @@ fn the_key_of_an_authority_is_enough_to_renew_its_certificates() {
 }
 
 #[tokio::test]
+#[expect(deprecated, reason = "it takes the installed provider")]
 async fn only_the_port_of_grpc_chooses_http2() {
     let own = files(&authority());
     let network = network(&load(&own), Admits::Clients, false);

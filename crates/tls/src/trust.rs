@@ -46,6 +46,7 @@ impl Trust {
         })
     }
 
+    #[expect(deprecated, reason = "it takes the installed provider")]
     fn of(roots: Arc<RootCertStore>) -> Self {
         crate::install_provider();
         let config = ClientConfig::builder().with_root_certificates(roots);

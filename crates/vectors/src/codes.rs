@@ -88,9 +88,9 @@ impl Codes {
         }
         segment.blocks[block].bases[lane] = base;
         segment.blocks[block].used |= 1 << lane;
-        for column in 0..self.columns {
+        for (column, stored) in segment.labels.iter_mut().enumerate() {
             let label = labels.get(column).unwrap_or(&label::MISSING);
-            segment.labels[column][block][lane] = *label;
+            stored[block][lane] = *label;
         }
         segment.slots[at].key = key.into();
         self.key_bytes += key.len();

@@ -37,7 +37,7 @@ pub(super) fn ask_system(server: String) -> BoxFuture<'static, Addresses> {
     Box::pin(async move {
         let found = lookup_host(server).await;
         Addresses {
-            all: found.map(Iterator::collect).unwrap_or_default(),
+            all: found.map_or_default(Iterator::collect),
             is_stale: false,
         }
     })

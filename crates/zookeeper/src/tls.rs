@@ -60,6 +60,7 @@ impl Tls {
         self.load(None).map(drop)
     }
 
+    #[expect(deprecated, reason = "decision 8 chooses `ring`")]
     pub(super) fn load(&self, texts: Option<&TlsTexts>) -> Result<Loaded, Error> {
         // The provider is global to the process. An error means that it is installed already.
         let _ = rustls::crypto::ring::default_provider().install_default();
@@ -77,6 +78,7 @@ impl Tls {
         })
     }
 
+    #[expect(deprecated, reason = "it takes the installed provider")]
     fn config(&self, ca: &str, cert: &str, key: &str) -> Result<ClientConfig, Error> {
         let mut roots = RootCertStore::empty();
         for root in certificates(&self.ca, ca)? {

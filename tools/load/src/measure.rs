@@ -189,7 +189,7 @@ impl Progress {
         let mut last = (0, 0);
         let mut ticks = tokio::time::interval(Duration::from_secs(1));
         ticks.tick().await;
-        for second in 1u64.. {
+        for second in 1..=u64::MAX {
             ticks.tick().await;
             let now = (self.done(), self.failed());
             let errors = match now.1 - last.1 {

@@ -175,7 +175,8 @@ async fn the_last_readable_time_is_found_before_any_number_of_locked_files() {
     }
     let repository = archive.with_keys(&[1], None).folder.repository;
     let reader = archive.with_folder(repository.with_page(10).folder(ID));
-    assert_eq!(reader.offer().await.windows, [1..=100]);
+    let window = 1..=100;
+    assert_eq!(reader.offer().await.windows, [window]);
     assert_eq!(reader.check(100).await, Ok((1, None)));
     assert!(reader.check(101).await.unwrap_err().is_locked());
 }
@@ -220,7 +221,7 @@ async fn the_loader_names_a_locked_change_file_that_the_call_could_read() {
             assert_eq!(caller.check(80).await, Ok((70, None)));
             let loader = archive.with_keys(&[1, 2], None);
             let passed = loader.load(80, &mut Items::default()).await.unwrap();
-            let said = passed.map(|it| it.to_string()).unwrap_or_default();
+            let said = passed.map_or_default(|it| it.to_string());
             let names_key = said.contains(&key(3).id().to_string());
             assert_eq!(names_key, is_passed, "{number}: {said}");
         }

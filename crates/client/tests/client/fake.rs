@@ -480,7 +480,7 @@ impl LossyProxy {
         let address = listener.local_addr().unwrap();
         let (target, script) = (router.address, Arc::clone(&router.script));
         let task = tokio::spawn(async move {
-            for connection in 0.. {
+            for connection in 0..=usize::MAX {
                 let (client, _) = listener.accept().await.unwrap();
                 let server = TcpStream::connect(target).await.unwrap();
                 tokio::spawn(pipe(

@@ -128,7 +128,7 @@ impl Journal {
     /// Makes all transactions durable, or none. After an error the journal must not be used any
     /// more: the file's content is unknown, and a later successful sync proves nothing.
     pub(super) fn append(&mut self, transactions: &[Transaction]) -> io::Result<()> {
-        let payload = postcard::to_stdvec(transactions).map_err(io::Error::other)?;
+        let payload = postcard::to_vec(transactions).map_err(io::Error::other)?;
         let frame = frame(&payload);
         self.file.append(&frame)?;
         self.file.sync()?;

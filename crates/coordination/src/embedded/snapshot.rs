@@ -22,7 +22,7 @@ const HEADER: usize = 12;
 /// Writes the state to a file; returns its length.
 pub(super) fn write(path: &Path, state: &State) -> io::Result<u64> {
     let body = (state.zxid(), state.export());
-    let body = postcard::to_stdvec(&body).map_err(io::Error::other)?;
+    let body = postcard::to_vec(&body).map_err(io::Error::other)?;
     let mut bytes = Vec::with_capacity(HEADER + body.len());
     bytes.extend_from_slice(&MAGIC);
     bytes.extend_from_slice(&crc32fast::hash(&body).to_le_bytes());

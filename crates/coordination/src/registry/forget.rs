@@ -58,7 +58,7 @@ async fn dead_member(store: &dyn Coordination, node: NodeId) -> Result<Option<i3
         && !mutant!(AliveIsForgotten)
     {
         let record = decode_at::<LiveNodeRecord>(&live, &znode.data).ok();
-        let (host, data_dir) = record.map(|r| (r.host, r.data_dir)).unwrap_or_default();
+        let (host, data_dir) = record.map_or_default(|r| (r.host, r.data_dir));
         return Err(Error::StillAlive {
             node,
             host,

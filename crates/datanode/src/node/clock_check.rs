@@ -66,7 +66,7 @@ impl ClockCheck {
             // A node that has just started knows no other node yet, and must not wait long.
             compared = (!offsets.is_empty()).then_some(now);
             let error = clock_error(&offsets, wrong);
-            let trouble = error.map(explain).unwrap_or_default();
+            let trouble = error.map_or_default(explain);
             if error.is_some() != wrong {
                 wrong = error.is_some();
                 self.announce(wrong, &trouble);

@@ -95,7 +95,7 @@ impl LastKnown {
                 && last.ended.elapsed() < KNOWN_FOR
                 && !mutant!(RestartNeedsZooKeeper)
         });
-        last.map(|last| last.known).unwrap_or_default()
+        last.map_or_default(|last| last.known)
     }
 }
 

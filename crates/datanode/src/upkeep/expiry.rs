@@ -339,7 +339,7 @@ impl Searches {
     ) -> Infallible {
         let hooks = links.tuning.hooks.as_ref();
         let Some(delay) = hooks.map_or(Some(Duration::ZERO), |it| it.expiry_delay()) else {
-            return std::future::pending().await;
+            std::future::pending().await
         };
         let mut search = Search {
             shared: &self,

@@ -215,12 +215,7 @@ async fn time_after(links: &Links, reader: &ReadHandle, progress: &Progress, cou
 
 pub(super) async fn run(links: &Links, reader: &ReadHandle, feeders: &[Feeder<'_>]) -> Infallible {
     let (shard, mut pause) = (reader.shard(), PAUSE);
-    let progress = || {
-        reader
-            .configured()
-            .map(|it| it.progress)
-            .unwrap_or_default()
-    };
+    let progress = || reader.configured().map_or_default(|it| it.progress);
     let mut short_since: Option<Instant> = None;
     let mut shortage: Option<Shortage> = None;
     let mut news = links.readers.board().subscribe(shard);

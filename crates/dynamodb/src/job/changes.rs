@@ -137,8 +137,8 @@ pub fn status(job: &Job) -> Value {
 
 /// The response with a page. `last` is its last key, if more may follow.
 pub fn page(job: &Job, changes: &[ItemChange], last: Option<&Key>) -> Vec<u8> {
-    let table_id = job.table_id.map(uuid).unwrap_or_default();
-    let view = job.period().map(Period::view).unwrap_or_default();
+    let table_id = job.table_id.map_or_default(uuid);
+    let view = job.period().map_or_default(Period::view);
     let mut out = br#"{"Status":"READY","Changes":["#.to_vec();
     separated(changes.iter(), &mut out, |change, out| {
         // With it, `undo` notices a line that has lost its old image.

@@ -130,7 +130,7 @@ impl Session {
     /// The session as policies see it. Its tags replace the role's tags with the same keys.
     pub fn principal(&self, keys: &AccessKeys) -> Principal {
         let role = keys.role(&self.role);
-        let mut tags = role.map(|it| it.key.tags().clone()).unwrap_or_default();
+        let mut tags = role.map_or_default(|it| it.key.tags().clone());
         for key in self.tags.keys().map(|it| it.to_lowercase()) {
             tags.retain(|other, _| other.to_lowercase() != key);
         }

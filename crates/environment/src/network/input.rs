@@ -46,13 +46,17 @@ impl Input {
     }
 
     /// Returns the first byte of the next request, if it finds that in place of the end.
-    pub(super) fn read_ahead(&self, stream: &mut dyn Stream, cx: &mut Context<'_>) -> Option<u8> {
+    pub(super) fn read_ahead(
+        &self,
+        mut stream: &mut dyn Stream,
+        cx: &mut Context<'_>,
+    ) -> Option<u8> {
         if self.watchers.load(Relaxed) == 0 || self.has_ended.load(Relaxed) {
             return None;
         }
         let mut byte = [0];
         let mut buffer = ReadBuf::new(&mut byte);
-        match Pin::new(&mut &mut *stream).poll_read(cx, &mut buffer) {
+        match Pin::new(&mut stream).poll_read(cx, &mut buffer) {
             Poll::Ready(Ok(())) if !buffer.filled().is_empty() => return Some(byte[0]),
             Poll::Ready(_) => self.end(),
             Poll::Pending => {}

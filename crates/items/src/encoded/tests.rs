@@ -38,7 +38,7 @@ fn encodings_never_change() {
     let item = item([("b", s("x")), ("a", n("0"))]);
     assert_eq!(item.as_bytes(), &b"\0\0\x04\x01a\x22\x80\0\x01b\x11x"[..]);
     assert_eq!(
-        postcard::to_stdvec(&item).unwrap(),
+        postcard::to_vec(&item).unwrap(),
         [&[12], &item.as_bytes()[..]].concat()
     );
     assert_eq!(EncodedItem::encode(&Attributes::new()).as_bytes(), &b""[..]);
@@ -211,7 +211,7 @@ proptest! {
         for (name, value) in &attributes {
             prop_assert_eq!(&item.get(name).unwrap().to_value(), value);
         }
-        let copy: EncodedItem = postcard::from_bytes(&postcard::to_stdvec(&item).unwrap()).unwrap();
+        let copy: EncodedItem = postcard::from_bytes(&postcard::to_vec(&item).unwrap()).unwrap();
         prop_assert_eq!(copy, item);
     }
 

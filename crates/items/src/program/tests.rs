@@ -74,7 +74,7 @@ fn encodings_never_change() {
             _ => b"",
         };
         let expected = [&[tag as u8], operand].concat();
-        assert_eq!(postcard::to_stdvec(&op).unwrap(), expected, "{op:?}");
+        assert_eq!(postcard::to_vec(&op).unwrap(), expected, "{op:?}");
     }
     let errors = [
         UpdateError::MissingAttribute,
@@ -88,7 +88,7 @@ fn encodings_never_change() {
         UpdateError::TooMuchWork,
     ];
     for (tag, error) in errors.into_iter().enumerate() {
-        assert_eq!(postcard::to_stdvec(&error).unwrap(), [tag as u8]);
+        assert_eq!(postcard::to_vec(&error).unwrap(), [tag as u8]);
     }
 }
 

@@ -277,7 +277,7 @@ fn status_of(mapping: &Value) -> TriggerStatus {
     let has_failed = text("LastProcessingResult").starts_with("PROBLEM");
     TriggerStatus {
         uuid: text("UUID").to_owned(),
-        table: stream.map(|it| it.table.to_string()).unwrap_or_default(),
+        table: stream.map_or_default(|it| it.table.to_string()),
         function: function.to_owned(),
         enabled: text("State") == "Enabled",
         lag_millis: number("LagSeconds").saturating_mul(1000),

@@ -31,7 +31,7 @@ pub(crate) fn of(options: &router::Options) -> BTreeMap<String, String> {
         ),
         (
             "--function",
-            list(functions.map(router::Functions::names).unwrap_or_default()),
+            list(functions.map_or_default(router::Functions::names)),
         ),
         (
             "--lambda-endpoint",

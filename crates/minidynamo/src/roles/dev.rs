@@ -527,7 +527,7 @@ impl Role for Dev {
             console,
             replaces_jar: self.replaces_jar,
         });
-        greeting.map(|it| it.text()).unwrap_or_default()
+        greeting.map_or_default(|it| it.text())
     }
 
     fn probes(&self) -> Vec<(String, Probe)> {

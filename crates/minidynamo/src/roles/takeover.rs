@@ -277,7 +277,7 @@ fn without_clients(plan: &Plan, path: PathBuf) -> Plan {
 async fn lack_of_space(client: &Client) -> Failure {
     loop {
         tokio::time::sleep(Duration::from_secs(1)).await;
-        let nodes = client.status().await.map(|it| it.nodes).unwrap_or_default();
+        let nodes = client.status().await.map_or_default(|it| it.nodes);
         if nodes.iter().any(|it| lacks_room(&it.trouble)) {
             return no_room();
         }

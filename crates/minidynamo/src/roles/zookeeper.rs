@@ -333,10 +333,7 @@ impl Connect for Sessions {
     }
 
     fn servers(&self) -> Vec<Server> {
-        self.monitor
-            .get()
-            .map(ServerMonitor::servers)
-            .unwrap_or_default()
+        self.monitor.get().map_or_default(ServerMonitor::servers)
     }
 }
 

@@ -452,7 +452,7 @@ async fn top_shows_partition_keys_only_to_a_key_that_may_read_all_items() {
     writer.put("existing", "b", vec![0; 99_000]).await.unwrap();
     for id in ["all", "stranger", "denied", "a", "careless", "not-b"] {
         let top = client(&router, id).top(0).await;
-        let keys = top.map(|it| it.partition_keys).unwrap_or_default();
+        let keys = top.map_or_default(|it| it.partition_keys);
         assert_eq!(keys.len(), usize::from(id == "all"), "{id}: {keys:?}");
     }
 }

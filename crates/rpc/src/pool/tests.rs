@@ -86,7 +86,7 @@ impl DataNode for Echo {
         }
         let node = self.clone();
         let answers = request.into_inner().filter_map(move |batch| {
-            let operations = batch.map(|batch| batch.operations).unwrap_or_default();
+            let operations = batch.map_or_default(|batch| batch.operations);
             node.asked.fetch_add(operations.len(), Ordering::SeqCst);
             let answer = |operation: &Operation| {
                 let answer = Ok(Response::Item(None));

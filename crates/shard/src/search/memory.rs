@@ -48,7 +48,7 @@ impl Reservation {
         let more = bytes.saturating_sub(self.bytes);
         let CodeMemory { limit, used } = &*self.memory;
         let add = |used: usize| used.checked_add(more).filter(|sum| sum <= limit);
-        let has_room = used.fetch_update(Relaxed, Relaxed, add).is_ok();
+        let has_room = used.try_update(Relaxed, Relaxed, add).is_ok();
         if has_room {
             self.bytes += more;
         }

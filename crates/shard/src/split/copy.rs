@@ -156,7 +156,7 @@ impl StateMachine {
             if key[..] >= copy.rest.start[..] {
                 copy.noted_bytes += key.len() + new.map_or(0, |it| it.len());
                 copy.noted
-                    .extend(Some(key).filter(|_| !mutant!(NotedKeyOverwritten)));
+                    .extend((!mutant!(NotedKeyOverwritten)).then_some(key));
             } else if !mutant!(WriteNotRepeated) {
                 let old = self.store.get(&key)?;
                 copy.children

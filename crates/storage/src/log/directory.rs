@@ -32,7 +32,7 @@ impl Unlisted {
     /// Notes a record that was written or replayed.
     pub(super) fn note(&mut self, batch: BatchId, offset: u64, view: &View<'_>) {
         let begun = self.0.pop_back_if(|last| last.batch == batch);
-        let mut records = begun.map(|begun| begun.records).unwrap_or_default();
+        let mut records = begun.map_or_default(|begun| begun.records);
         match view.body {
             Body::Directory(listed, _) => self.remove(listed),
             _ => records.push((offset, view.group)),

@@ -116,7 +116,7 @@ impl Verifier {
             shard,
             generation,
             expected,
-            local: schema.map(|it| it.features.local).unwrap_or_default(),
+            local: schema.map_or_default(|it| it.features.local),
             rest: Some(view.scan(&keys::contents(shard, generation))),
             found: ShardMeta::default(),
             unmatched: ContentHash::EMPTY,

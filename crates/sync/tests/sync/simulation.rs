@@ -28,7 +28,7 @@ fn present(source: &Mock) -> Vec<Vec<Option<Value>>> {
 
 /// Writes to a few keys that move on, so that no later write hides a lost one.
 async fn write(source: Mock, history: History, mut random: StdRng) {
-    for version in 1.. {
+    for version in 1..=u64::MAX {
         let id = (version / 8 + random.random_range(0..6)) % KEYS;
         if random.random_bool(0.3) {
             source.delete(id);

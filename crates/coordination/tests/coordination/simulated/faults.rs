@@ -199,7 +199,7 @@ async fn answers_of_one_session_don_t_overtake_each_other() {
     let (writer, reader) = (driven.session(1).await, driven.session(2).await);
     writer.create("/a", "".into(), PERSISTENT).await.unwrap();
     let writing = tokio::spawn(async move {
-        for version in 0.. {
+        for version in 0..=i32::MAX {
             writer.set("/a", "".into(), version).await.unwrap();
         }
     });

@@ -14,7 +14,7 @@ const EXAMPLE_WIDTH: usize = 70;
 pub(super) fn render(command: &Command) -> io::Result<Vec<u8>> {
     let (man, mut page) = (Man::new(command.clone()), Vec::new());
     let after = command.get_after_long_help().or(command.get_after_help());
-    let after = after.map(ToString::to_string).unwrap_or_default();
+    let after = after.map_or_default(ToString::to_string);
     let (mut notes, mut examples) = (Roff::new(), Roff::new());
     for paragraph in after.split_terminator("\n\n") {
         if let Some(lines) = paragraph.strip_prefix("Examples:\n") {

@@ -331,7 +331,7 @@ mod tests {
             table: table.to_owned(),
             continuous: true,
             status,
-            window: Some(window).filter(|_| !matches!(status, Creating | Failed)),
+            window: (!matches!(status, Creating | Failed)).then_some(window),
             arn: Some(format!("{table}{earliest}")),
             failure: (status == Failed).then(|| "a file is cut".to_owned()),
             ..Backup::default()

@@ -183,10 +183,7 @@ impl Writer<'_> {
         let mut expected = change.expected(direction).cloned();
         let mut wanted = change.wanted(direction).cloned();
         if let Some(changed) = &change.paths {
-            let checked = self
-                .statement
-                .map(BulkStatement::checked)
-                .unwrap_or_default();
+            let checked = self.statement.map_or_default(BulkStatement::checked);
             if let Some(statement) = self.statement {
                 members["CheckedPaths"] = texts(&checked);
                 members["Condition"] = statement.condition()["Condition"].clone();

@@ -37,7 +37,7 @@ fn argument_row(arg: &Arg) -> String {
         write!(text, " Variable: `{}`.", variable.display()).unwrap();
     }
     let short = arg.get_long().and(arg.get_short());
-    let short = short.map(|it| format!("`-{it}`, ")).unwrap_or_default();
+    let short = short.map_or_default(|it| format!("`-{it}`, "));
     row(&[&format!("{short}`{arg}`"), &text])
 }
 
@@ -53,7 +53,7 @@ fn subcommands(command: &Command) -> impl Iterator<Item = &Command> {
 /// The examples and notes below the options.
 fn notes(command: &Command) -> String {
     let text = command.get_after_long_help().or(command.get_after_help());
-    let text = text.map(ToString::to_string).unwrap_or_default();
+    let text = text.map_or_default(ToString::to_string);
     let paragraph = |text: &str| match text.strip_prefix("Examples:") {
         Some(lines) => format!(
             "Examples:\n\n```text{}\n```\n\n",

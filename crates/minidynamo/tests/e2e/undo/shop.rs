@@ -177,9 +177,7 @@ impl Shop {
         let path = file
             .as_str()
             .map(|it| self.cluster.directory.path().join(it));
-        let text = path
-            .map(|it| fs::read_to_string(it).unwrap())
-            .unwrap_or_default();
+        let text = path.map_or_default(|it| fs::read_to_string(it).unwrap());
         text.lines().map(id_in).collect()
     }
 }

@@ -39,7 +39,7 @@ impl Row {
     fn new(table: &str, index: Option<&Index>, name: String, load: Load) -> Self {
         Self {
             table: table.to_owned(),
-            index: index.map(|index| index.name.clone()).unwrap_or_default(),
+            index: index.map_or_default(|index| index.name.clone()),
             name,
             key_type: String::new(),
             load,

@@ -57,7 +57,7 @@ impl KeyRecord {
                 .max(now_millis),
             key: last.and_then(|it| it.key),
             is_off: true,
-            former: last.map(|it| it.former.clone()).unwrap_or_default(),
+            former: last.map_or_default(|it| it.former.clone()),
         }
     }
 

@@ -17,7 +17,7 @@ const WRITE_EVERY: Duration = Duration::from_secs(10);
 /// Stores the times while keys are in use.
 pub(crate) async fn run(admin: &Admin, store: &dyn Coordination) -> Infallible {
     let Some(keyring) = &admin.options.access.keyring else {
-        return std::future::pending().await;
+        std::future::pending().await
     };
     loop {
         let own = keyring.last_used(admin.now_millis());

@@ -102,7 +102,7 @@ impl Known {
         let is_member = member.is_some();
         let member = member.unwrap_or_else(|| MemberRecord {
             id: node,
-            address: live.map(|live| live.address.clone()).unwrap_or_default(),
+            address: live.map_or_default(|live| live.address.clone()),
             zone: None,
             epoch: None,
             void_to: None,
@@ -117,7 +117,7 @@ impl Known {
                 answer,
             },
             is_member,
-            live_since_millis: live.map(|live| live.started_millis).unwrap_or_default(),
+            live_since_millis: live.map_or_default(|live| live.started_millis),
             placed: self.placed.get(&node).copied().unwrap_or_default(),
             tombstones: tombstones.filter(|nodes| nodes.contains(&node)).count() as u32,
         }

@@ -58,7 +58,7 @@ async fn add(store: &dyn Coordination, fingerprint: &str) -> Stored<()> {
 /// Keeps the router's set and the stored one equal.
 pub(crate) async fn run(admin: &Admin, store: &dyn Coordination) -> Infallible {
     let Some(keyring) = &admin.options.access.keyring else {
-        return std::future::pending().await;
+        std::future::pending().await
     };
     loop {
         let Err(error) = follow(admin, keyring, store).await;

@@ -24,7 +24,7 @@ const LONGEST_WRITE_WAIT: Duration = Duration::from_secs(3);
 const SLOW_BYTES_PER_MILLI: usize = 100;
 
 /// The replicas of a shard, most preferred first.
-pub(crate) type Order = SmallVec<[Standing; 5]>;
+pub(crate) type Order = SmallVec<Standing, 5>;
 
 /// What a consistent read must see.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -84,7 +84,7 @@ impl Repeats {
     /// Takes the tokens for a repeat with a command of this size, if the budget has them.
     pub(super) fn take(&self, bytes: usize) -> bool {
         let take = |left: usize| left.checked_sub(price(bytes));
-        self.budget.fetch_update(Relaxed, Relaxed, take).is_ok()
+        self.budget.try_update(Relaxed, Relaxed, take).is_ok()
     }
 
     /// Returns the tokens of a repeat that has succeeded.
@@ -95,7 +95,7 @@ impl Repeats {
     /// A full budget is only read, so the cores of a healthy router don't contend for it.
     fn earn(&self, amount: usize) {
         let add = |left: usize| (left < FULL).then(|| FULL.min(left + amount));
-        let _ = self.budget.fetch_update(Relaxed, Relaxed, add);
+        let _ = self.budget.try_update(Relaxed, Relaxed, add);
     }
 
     /// Earns a tenth of a token, and remembers the success if it was slow.

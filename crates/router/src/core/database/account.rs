@@ -172,11 +172,8 @@ impl Database {
         attempt: impl Fn(Pass) -> F,
     ) -> Result<T, Error> {
         let attempt = &attempt;
-        let attempt = |pass, _| async move { Few::from_buf([attempt(pass).await]) };
-        only(
-            self.account_all(call, Few::from_buf([subject]), attempt)
-                .await,
-        )
+        let attempt = |pass, _| async move { Few::from([attempt(pass).await]) };
+        only(self.account_all(call, Few::from([subject]), attempt).await)
     }
 
     /// Executes several gets, or several writes. An attempt gets the positions of a part's

@@ -91,7 +91,8 @@ impl Database {
         }
         if !outdated.is_empty() {
             let newer = self.read_items(&outdated, Consistency::Strong, pass.for_own_writes());
-            for (item, newer) in items.drain(..).zip(Box::pin(newer).await) {
+            let newer = Box::pin(newer).await;
+            for (item, newer) in items.drain(..).zip(newer) {
                 if let Ok((newer, _)) = newer {
                     *item = newer;
                 }

@@ -251,7 +251,7 @@ fn succeeds(table: &Table, row: &Shard, root: u32) -> bool {
         let lowest = table.shards.iter().find(|it| it.stems_from(recovered))?;
         let given_up = lowest.given_up.iter().copied();
         let line = given_up.take_while(|&it| !split::is_within(it, recovered));
-        Some(line.collect()).filter(|_| !mutant!(StreamFiltersOriginalShards))
+        (!mutant!(StreamFiltersOriginalShards)).then_some(line.collect())
     };
     let own = [&row.given_up[..], &[row.number]].concat();
     // The limit only matters for a record whose numbers form a circle.

@@ -133,7 +133,7 @@ pub(crate) async fn describe(admin: &Admin, table: &Table, deadline: Instant) ->
             ReplicaReport {
                 node,
                 damage: damage.unwrap_or_default(),
-                address: member.map(|it| it.address.clone()).unwrap_or_default(),
+                address: member.map_or_default(|it| it.address.clone()),
                 is_reachable: answer.is_some_and(Result::is_ok),
                 status: status.cloned(),
                 detail: detail.to_owned(),

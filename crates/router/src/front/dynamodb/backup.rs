@@ -203,7 +203,7 @@ impl Service {
         call: Call<'_>,
     ) -> Result<String, Failure> {
         let target = &restore.target;
-        let source = Some(restore.source_table()).filter(|_| !mutant!(RestoreSourceUnchecked));
+        let source = (!mutant!(RestoreSourceUnchecked)).then_some(restore.source_table());
         let admin = &self.admin_of(call, source.into_iter().chain([target]))?;
         let mut point = match &restore.source {
             RestoreSource::Backup(arn) => {

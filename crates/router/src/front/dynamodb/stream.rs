@@ -53,10 +53,7 @@ impl Service {
         let agent = context
             .http
             .and_then(|(headers, _)| headers.get(http::header::USER_AGENT));
-        if describe.lists_links(
-            &stream,
-            agent.map(http::HeaderValue::as_bytes).unwrap_or_default(),
-        ) {
+        if describe.lists_links(&stream, agent.map_or_default(http::HeaderValue::as_bytes)) {
             return self.describe_links(&describe, (&open, &stream), call).await;
         }
         // The record may lack splits. A shard that has ended must be listed with its children.

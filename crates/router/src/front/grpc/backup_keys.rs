@@ -98,6 +98,6 @@ fn archive(needs: Needs) -> v1::ArchiveKeys {
         plain_files: needs.plain_files as u64,
         plain_until_millis: needs.plain_until_millis,
         awaits_encrypted_copy: needs.awaits_encrypted_copy,
-        trouble: needs.trouble.map(|it| it.to_string()).unwrap_or_default(),
+        trouble: needs.trouble.map_or_default(|it| it.to_string()),
     }
 }

@@ -96,8 +96,8 @@ fn shard((shard, report): (&Shard, ShardReport)) -> ShardDescription {
             index: it.index,
             equal: it.equal,
         }),
-        incoming: shard.incoming.map(|it| it.to_string()).unwrap_or_default(),
-        leaving: shard.leaving.map(|it| it.to_string()).unwrap_or_default(),
+        incoming: shard.incoming.map_or_default(|it| it.to_string()),
+        leaving: shard.leaving.map_or_default(|it| it.to_string()),
     }
 }
 

@@ -31,17 +31,15 @@ pub(crate) async fn list_tables(
             .iter()
             .map(|entry| summary(&entry.value))
             .collect(),
-        next: page.next.map(String::from).unwrap_or_default(),
+        next: page.next.map_or_default(String::from),
         outdated: page.outdated,
         held_names: page.held.into_iter().map(String::from).collect(),
         cluster_id: database
             .sessions
             .cluster()
-            .map(ToString::to_string)
-            .unwrap_or_default(),
+            .map_or_default(ToString::to_string),
         backup_cluster_id: crate::work::backups::own_cluster(database.own_admin())
-            .map(|id| id.to_string())
-            .unwrap_or_default(),
+            .map_or_default(|id| id.to_string()),
         data_nodes: database.directory.snapshot().members.len() as u32,
     })
 }

@@ -151,7 +151,7 @@ fn summary(admin: &Admin, id: TableId, replicas: &Replicas) -> QuarantinedTable 
     let first = replicas.first().map(|(_, replica)| replica);
     QuarantinedTable {
         id: id.to_string(),
-        name: first.map(|it| it.table_name.clone()).unwrap_or_default(),
+        name: first.map_or_default(|it| it.table_name.clone()),
         shards: first
             .map_or(0, |it| it.table_shards)
             .max(largest.len() as u32),

@@ -63,7 +63,7 @@ pub(crate) async fn scan(
     let items = || items.collect::<Result<_, Error>>();
     Ok(ScanResponse {
         items: database.encode(call, items).await?,
-        next: page.last_key.map(|key| key.partition).unwrap_or_default(),
+        next: page.last_key.map_or_default(|key| key.partition),
     })
 }
 

@@ -89,7 +89,7 @@ pub(crate) async fn status(
     let down = nodes.iter().filter(|node| !node.live || !node.reachable);
     let cancelled = status.transactions.cancelled.into_iter();
     Ok(StatusResponse {
-        cluster_id: status.cluster.map(|id| id.to_string()).unwrap_or_default(),
+        cluster_id: status.cluster.map_or_default(|id| id.to_string()),
         routers: routers.collect(),
         tables: tables().count() as u32,
         shards: tables().map(|table| table.shards.len() as u32).sum(),

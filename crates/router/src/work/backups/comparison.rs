@@ -97,7 +97,7 @@ impl Stored {
                 let snapshot = admin.directory.snapshot();
                 let member = snapshot.members.get(node);
                 described.node = node.to_string();
-                described.address = member.map(|it| it.address.clone()).unwrap_or_default();
+                described.address = member.map_or_default(|it| it.address.clone());
                 described.data_millis = data.clock_millis;
                 let survivor = Survivor {
                     shard: *shard,

@@ -39,7 +39,7 @@ async fn follow(admin: &BackupAdmin, zookeeper: &dyn Coordination) -> Result<Inf
         mark::refresh(admin, zookeeper).await?;
         let checks = async {
             if admin.backups.mark.path().is_some() {
-                return Ok(check_marked_store(admin).await);
+                check_marked_store(admin).await;
             }
             tokio::select! {
                 biased;
@@ -60,7 +60,7 @@ async fn check_marked_store(admin: &BackupAdmin) -> Infallible {
         let trouble =
             "it has no backup store, but the cluster has one: start it with --backup-store";
         report(admin, Some(trouble.to_owned()));
-        return std::future::pending().await;
+        std::future::pending().await
     };
     let read_trouble = Mutex::new(None::<String>);
     let report_both = || {
@@ -114,7 +114,7 @@ async fn look_for_mark(
 /// archive of a running restore.
 async fn look_for_restored_archives(admin: &BackupAdmin) -> Infallible {
     let Ok(repository) = repository(admin) else {
-        return std::future::pending().await;
+        std::future::pending().await
     };
     let source = |table: &Table| {
         let loading = table.features.backups.loading.as_ref()?;

@@ -48,7 +48,7 @@ impl Records<'_> {
             // Lambda's answer has no other member for a trigger that is held up.
             last_result: match report.map(|it| &it.health) {
                 Some(health) if health.is_failing => LastResult::Failed,
-                health => health.map(|it| it.last_result).unwrap_or_default(),
+                health => health.map_or_default(|it| it.last_result),
             },
             is_failing: report.map(|it| it.health.is_failing),
             lag_seconds: report.map(|it| it.lag(self.admin.now_millis()).as_secs()),

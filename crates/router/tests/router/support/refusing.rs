@@ -58,7 +58,7 @@ impl Refusing {
         let less = |left: usize| left.checked_sub(1);
         if self
             .allowed
-            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, less)
+            .try_update(Ordering::SeqCst, Ordering::SeqCst, less)
             .is_ok()
         {
             return Ok(());

@@ -135,10 +135,7 @@ impl Garbage {
     }
 
     fn survey(&self, table: &Table) -> Survey {
-        self.0
-            .get(&table.listed.id)
-            .map(|it| it.survey)
-            .unwrap_or_default()
+        self.0.get(&table.listed.id).map_or_default(|it| it.survey)
     }
 
     pub(super) fn bytes(&self) -> u64 {

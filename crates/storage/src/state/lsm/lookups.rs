@@ -92,7 +92,7 @@ impl Round {
         {
             let bytes = (self.read)(key);
             let less = |left: u64| Some(left.saturating_sub(bytes));
-            let _ = self.bytes_left.fetch_update(Relaxed, Relaxed, less);
+            let _ = self.bytes_left.try_update(Relaxed, Relaxed, less);
         }
     }
 }

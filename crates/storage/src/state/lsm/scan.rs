@@ -145,7 +145,7 @@ impl StateView for LsmView {
         if self.reach == Reach::Cache {
             return self.get_uncounted(key);
         }
-        let version = Some(&*self.version).filter(|_| !mutant!(ViewReadsLatestVersion));
+        let version = (!mutant!(ViewReadsLatestVersion)).then_some(&*self.version);
         self.shared.look_up(key, self.seqno, version, self.reach)
     }
 

@@ -48,7 +48,7 @@ fn sampled_blocks(table: &Table) -> Result<Vec<Keys>, StoreError> {
     let (mut blocks, mut before) = (Vec::new(), None);
     table.blocks(|last, end| {
         while positions.next_if(|it| *it < end).is_some() {
-            let start = before.as_deref().map(after).unwrap_or_default();
+            let start = before.as_deref().map_or_default(after);
             blocks.push(last.clone().min(start.into())..after(&last).into());
         }
         before = Some(last);

@@ -309,7 +309,7 @@ impl Table {
     pub(crate) fn scan(&self, keys: &Keys) -> Entries<'_> {
         self.walk(
             keys,
-            Some(self.listed.checksum).filter(|_| !mutant!(MergeIgnoresChecksum)),
+            (!mutant!(MergeIgnoresChecksum)).then_some(self.listed.checksum),
         )
     }
 

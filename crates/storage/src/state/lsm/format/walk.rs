@@ -135,7 +135,7 @@ impl<'a> Walk<'a> {
     }
 
     fn check_end(&mut self) -> Result<()> {
-        let end = self.last_key.as_deref().map(after).unwrap_or_default();
+        let end = self.last_key.as_deref().map_or_default(after);
         let lacks_entries = self.middle.is_none() && self.count != self.table.entry_count;
         if lacks_entries || end != self.table.keys.end {
             return Err(misplaced());

@@ -187,7 +187,7 @@ impl Report {
     pub(super) fn add(&mut self, line: Line, awaited: Option<u64>) {
         let alike = self.lines.iter().position(|it| it.0.kind() == line.kind());
         let earlier = alike.and_then(|at| self.lines.remove(at));
-        let mut tally = earlier.map(|it| it.1).unwrap_or_default();
+        let mut tally = earlier.map_or_default(|it| it.1);
         tally.count += 1;
         tally.awaited.extend(awaited);
         tally.awaited.truncate(MAX_AWAITED);

@@ -146,10 +146,7 @@ async fn the_arn_of_a_history_names_the_changes_of_an_earlier_table() {
     let mut arn = Value::Null;
     eventually("the history is listed", async || {
         let listed = things.listed(json!({"BackupType": "SYSTEM"})).await;
-        arn = listed
-            .first()
-            .map(|it| it["BackupArn"].clone())
-            .unwrap_or_default();
+        arn = listed.first().map_or_default(|it| it["BackupArn"].clone());
         !arn.is_null()
     })
     .await;
