@@ -237,7 +237,8 @@ async fn a_node_on_probation_gets_a_snapshot_and_takes_over_from_a_full_leader()
 #[tokio::test(flavor = "multi_thread")]
 async fn indexes_go_on_after_a_panic_of_their_task() {
     let mut cluster = prepare(&[]).await;
-    let search = "nm --no-sort --print-size \"$0\" | grep ' [tT] .*6upkeep.*10Dispatcher4tick17h'";
+    let search = "nm --demangle --no-sort --print-size \"$0\" \
+        | grep ' [tT] <datanode::upkeep::Dispatcher>::tick$'";
     let symbol = Output::of_words(&["sh", "-c", search, binary()])
         .await
         .stdout;
