@@ -7,8 +7,8 @@
 //! | `sm` | a row for each stream |
 //! | a table's own name | a row for each item, which is in the column `ObjectJSON` |
 //!
-//! The whole file is checked before the sink gets anything, so a bad file leaves no half copy. Each
-//! item counts as one line.
+//! The whole file is checked before the sink gets anything, also against the tables that are already
+//! there. So a bad file leaves no half copy. Each item counts as one line.
 
 mod definitions;
 mod items;
@@ -153,10 +153,14 @@ fn checked_tables(
     }
     to.selection.announce(all.keys().cloned());
     let mut tables = Vec::new();
+    let mut written_rows = to.skipped();
     for (name, definition) in all {
         if let Some(target) = to.selection.table(Some(&name))? {
-            let table = Table::new(name, target, definition);
-            warnings.extend(table.check(database, options.skips_invalid_items)?);
+            let existing = to.sink.existing(&target)?;
+            let table = Table::new(name, target, definition, existing);
+            let checked = table.check(database, written_rows, options.skips_invalid_items)?;
+            written_rows = written_rows.saturating_sub(checked.rows);
+            warnings.extend(checked.warnings);
             tables.push(table);
         }
     }

@@ -84,6 +84,10 @@ pub trait Sink {
     fn item(&mut self, table: &str, item: Item, at: Place) -> Result<(), String>;
     /// Returns a table's keys, which give columns of CSV their types.
     fn schema(&mut self, table: &str) -> Result<Schema, String>;
+    /// Returns the keys of a table that is already there. A sink without a database has none.
+    fn existing(&mut self, _table: &str) -> Result<Option<Schema>, String> {
+        Ok(None)
+    }
     /// Takes a hint that the input may be incomplete, or may not be imported as it was meant.
     fn warn(&mut self, warning: String);
 }

@@ -21,6 +21,15 @@ pub struct Schema {
     pub keys: Vec<(String, Kind)>,
     /// Also those of the indexes.
     types: Vec<(String, Kind)>,
+    local_keys: Vec<IndexKey>,
+    global_keys: Vec<IndexKey>,
+}
+
+/// A key attribute of an index. An item need not have it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct IndexKey {
+    attribute: String,
+    most_bytes: usize,
 }
 
 impl Schema {
@@ -33,8 +42,12 @@ impl Schema {
         let types: Vec<_> = types.collect();
         let keys = list(&table["KeySchema"])
             .filter_map(|key| types.iter().find(|(name, _)| key["AttributeName"] == *name));
-        let keys = keys.cloned().collect();
-        Self { keys, types }
+        Self {
+            keys: keys.cloned().collect(),
+            types,
+            local_keys: index_keys(&table["LocalSecondaryIndexes"]),
+            global_keys: index_keys(&table["GlobalSecondaryIndexes"]),
+        }
     }
 
     pub(crate) fn type_of(&self, attribute: &str) -> Option<Kind> {
@@ -57,11 +70,38 @@ impl Schema {
         Ok(key)
     }
 
-    /// Checks the sort key of a local index, which an item need not have.
-    pub(crate) fn check_local_key(&self, item: &Item, name: &str) -> Result<(), String> {
-        let check = |kind| key_attribute(item, name, kind, MAX_KEY_BYTES[1]).map(drop);
-        self.type_of(name).map_or(Ok(()), check)
+    /// Checks that the table and its local indexes can hold the item.
+    pub(crate) fn check(&self, item: &Item) -> Result<(), String> {
+        self.key_of(item)?;
+        self.check_index_keys(item, &self.local_keys)
     }
+
+    /// Checks that the global indexes let a client write the item.
+    pub(crate) fn check_global_keys(&self, item: &Item) -> Result<(), String> {
+        self.check_index_keys(item, &self.global_keys)
+    }
+
+    fn check_index_keys(&self, item: &Item, keys: &[IndexKey]) -> Result<(), String> {
+        for key in keys {
+            if let Some(kind) = self.type_of(&key.attribute) {
+                key_attribute(item, &key.attribute, kind, key.most_bytes)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn index_keys(indexes: &Value) -> Vec<IndexKey> {
+    let keys = list(indexes).flat_map(|index| list(&index["KeySchema"]));
+    keys.filter_map(|key| {
+        let [partition, sort] = MAX_KEY_BYTES;
+        let is_partition = key["KeyType"] == "HASH";
+        Some(IndexKey {
+            attribute: key["AttributeName"].as_str()?.to_owned(),
+            most_bytes: if is_partition { partition } else { sort },
+        })
+    })
+    .collect()
 }
 
 fn problem(attribute: &str, text: &str) -> String {

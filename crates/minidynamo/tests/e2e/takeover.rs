@@ -189,5 +189,12 @@ async fn without_a_path_a_bad_file_is_only_a_warning_and_import_reads_it() {
             tables
         );
     }
+    // The index of `orders` is there now, and refuses one of its items.
+    let again = format!("{import} orders shared-local-instance.db");
+    for (flag, code) in [("", 2), (" --skip-invalid-items", 0)] {
+        let output = run(&folder, &format!("{again}{flag}")).await;
+        assert_eq!(output.code, code, "{}", output.stderr);
+        assert!(output.stderr.contains("does not fit the existing table"));
+    }
     assert_eq!(count(&http, json!({"TableName": "orders"})).await, 2);
 }

@@ -6,7 +6,7 @@ use items::Kind;
 use rusqlite::Connection;
 
 use super::definitions::{text, visit_rows};
-use crate::definition::{Definition, list};
+use crate::definition::Definition;
 use crate::item::{self, Item};
 use crate::json;
 use crate::schema::Schema;
@@ -23,19 +23,28 @@ pub(super) struct Table {
     pub(super) target: String,
     pub(super) definition: Definition,
     schema: Schema,
-    /// The sort keys of its local indexes.
-    local_keys: Vec<String>,
+    /// That of the target, if it is already there.
+    existing: Option<Schema>,
+}
+
+/// What the check of a table's items has found.
+pub(super) struct Checked {
+    pub(super) rows: u64,
+    pub(super) warnings: Vec<String>,
 }
 
 impl Table {
-    pub(super) fn new(name: String, target: String, definition: Definition) -> Self {
-        let local = list(&definition.table["LocalSecondaryIndexes"]);
-        let local_keys = local.filter_map(|it| it["KeySchema"][1]["AttributeName"].as_str());
+    pub(super) fn new(
+        name: String,
+        target: String,
+        definition: Definition,
+        existing: Option<Schema>,
+    ) -> Self {
         Self {
             name,
             target,
             schema: Schema::of(&definition.table),
-            local_keys: local_keys.map(str::to_owned).collect(),
+            existing,
             definition,
         }
     }
@@ -59,14 +68,24 @@ impl Table {
         })
     }
 
-    /// Fails if DynamoDB would refuse the item. A global index may have come after it, and only
-    /// leaves out what does not fit.
+    /// Fails if DynamoDB would refuse to write the item to the target.
     pub(super) fn item(&self, json: &str) -> Result<Item, String> {
-        let item = Item::parse_typed(json)?;
-        self.schema.key_of(&item)?;
-        for name in &self.local_keys {
-            self.schema.check_local_key(&item, name)?;
+        let item = self.stored_item(json)?;
+        if let Some(existing) = &self.existing {
+            let target = self.target.escape_debug();
+            let misfit =
+                |problem| format!("it does not fit the existing table {target}: {problem}");
+            existing.check(&item).map_err(misfit)?;
+            existing.check_global_keys(&item).map_err(misfit)?;
         }
+        Ok(item)
+    }
+
+    /// Fails if the file's table can't have the item. A global index may have come after it, and
+    /// only leaves out what does not fit.
+    fn stored_item(&self, json: &str) -> Result<Item, String> {
+        let item = Item::parse_typed(json)?;
+        self.schema.check(&item)?;
         Ok(item)
     }
 
@@ -81,12 +100,14 @@ impl Table {
         format!("table {}, item {{{key}}}", self.name.escape_debug())
     }
 
-    /// Reads all items, and returns the warnings about them.
+    /// Reads all items. An earlier run has written the first `written_rows`, and may then have
+    /// added an index that would refuse them.
     pub(super) fn check(
         &self,
         database: &Connection,
+        written_rows: u64,
         skips_invalid: bool,
-    ) -> Result<Vec<String>, String> {
+    ) -> Result<Checked, String> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let now = now.unwrap_or_default().as_secs();
         let mut warnings = Vec::new();
@@ -94,7 +115,12 @@ impl Table {
         let mut invalid = 0;
         let mut expired = 0;
         self.visit(database, |json| {
-            match self.item(json) {
+            let item = if valid + invalid < written_rows {
+                self.stored_item(json)
+            } else {
+                self.item(json)
+            };
+            match item {
                 Ok(item) => {
                     valid += 1;
                     expired += u64::from(self.has_expired(&item, now));
@@ -127,7 +153,10 @@ impl Table {
                 json::quote(attribute)
             ));
         }
-        Ok(warnings)
+        Ok(Checked {
+            rows: valid + invalid,
+            warnings,
+        })
     }
 
     fn has_expired(&self, item: &Item, now: u64) -> bool {

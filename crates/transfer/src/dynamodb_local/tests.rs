@@ -10,6 +10,8 @@ use crate::{Definition, Input, Item, Schema, Sink};
 
 #[derive(Default)]
 struct Found {
+    /// The tables that are already there.
+    existing: BTreeMap<String, Definition>,
     definitions: BTreeMap<String, Definition>,
     /// Each with its table before it.
     items: Vec<String>,
@@ -34,6 +36,10 @@ impl Sink for Found {
 
     fn schema(&mut self, _: &str) -> Result<Schema, String> {
         Err("only CSV needs it".to_owned())
+    }
+
+    fn existing(&mut self, table: &str) -> Result<Option<Schema>, String> {
+        Ok(self.existing.get(table).map(|it| Schema::of(&it.table)))
     }
 
     fn warn(&mut self, warning: String) {
@@ -73,6 +79,25 @@ impl Sample {
         input.read(options, &mut found).unwrap();
         assert!(self.files() == before);
         found
+    }
+
+    /// Reads it into a sink that has these tables.
+    fn read_into(
+        &self,
+        existing: &BTreeMap<String, Definition>,
+        options: &Options,
+    ) -> Result<Found, String> {
+        let mut found = Found {
+            existing: existing.clone(),
+            ..Found::default()
+        };
+        match Input::of_dynamodb_local(self.path.clone()).read(options, &mut found) {
+            Ok(()) => Ok(found),
+            Err(error) => {
+                assert!(error.is_checked_first && found.items.is_empty());
+                Err(error.message)
+            }
+        }
     }
 
     /// The sink must get nothing.
@@ -190,6 +215,58 @@ fn an_item_that_dynamodb_refuses_stops_the_copy_or_is_named_and_left_out() {
             assert!(expected.iter().all(|it| message.contains(it)), "{message}");
         }
     }
+}
+
+#[test]
+fn an_item_that_an_existing_table_refuses_is_found_before_any_write() {
+    let sample = Sample::changed_by("");
+    let copied = sample.read(&Options::default()).definitions;
+    let mut other_keys = copied.clone();
+    other_keys.remove("orders");
+    other_keys.get_mut("sessions").unwrap().table["AttributeDefinitions"][0]["AttributeType"] =
+        "N".into();
+    for (existing, item, problem) in [
+        (
+            copied,
+            r#"{"shop":{"S":"north"},"number":{"N":"2"}}"#,
+            "table orders: the key attribute `buyer` has the type N",
+        ),
+        (
+            other_keys,
+            r#"{"id":{"S":"a"}}"#,
+            "table sessions: the key attribute `id` has the type S",
+        ),
+    ] {
+        let refusal = sample.read_into(&existing, &Options::default()).err();
+        let refusal = refusal.unwrap();
+        assert!(refusal.ends_with("add --skip-invalid-items"), "{refusal}");
+        let skipping = Options {
+            skips_invalid_items: true,
+            ..Options::default()
+        };
+        let found = sample.read_into(&existing, &skipping).unwrap();
+        assert_eq!((found.items.len(), found.warnings.len()), (2, 1));
+        for message in [&refusal, &found.warnings[0]] {
+            assert!(message.contains(item), "{message}");
+            assert!(message.contains(problem), "{message}");
+        }
+    }
+}
+
+#[test]
+fn a_run_continues_behind_an_item_that_the_new_index_would_refuse() {
+    let sample = Sample::changed_by("");
+    let copied = sample.read(&Options::default()).definitions;
+    let continued = |skip| {
+        let options = Options {
+            skip,
+            ..Options::default()
+        };
+        sample.read_into(&copied, &options)
+    };
+    assert!(continued(1).is_err());
+    let found = continued(2).unwrap();
+    assert!(matches!(&found.items[..], [only] if only.starts_with("sessions")));
 }
 
 #[test]

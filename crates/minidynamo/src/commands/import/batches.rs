@@ -21,6 +21,8 @@ pub(super) enum Event {
     Application(Application),
     /// Asks for the keys of a table.
     Schema(String, oneshot::Sender<Schema>),
+    /// Asks for the keys of a table that may be missing.
+    Existing(String, oneshot::Sender<Option<Schema>>),
     Batch(Batch),
     Warning(String),
     End(Result<(), transfer::Error>),
@@ -136,6 +138,12 @@ impl Sink for Packer {
 
     fn schema(&mut self, table: &str) -> Result<Schema, String> {
         self.schema_of(table).cloned()
+    }
+
+    fn existing(&mut self, table: &str) -> Result<Option<Schema>, String> {
+        let (reply, answer) = oneshot::channel();
+        self.send(Event::Existing(table.to_owned(), reply))?;
+        answer.blocking_recv().map_err(|_| ENDED.to_owned())
     }
 
     fn warn(&mut self, warning: String) {

@@ -174,6 +174,9 @@ impl<'a> Import<'a> {
                 }
                 Some(Event::Application(application)) => self.deploy(application, skip).await?,
                 Some(Event::Schema(name, reply)) => _ = reply.send(self.open(&name).await?),
+                Some(Event::Existing(name, reply)) => {
+                    _ = reply.send(tables::existing(client, &name).await?);
+                }
                 Some(Event::Warning(warning)) => self.warnings.push(warning),
                 Some(Event::End(Ok(()))) => return Ok(()),
                 Some(Event::End(Err(error))) => {

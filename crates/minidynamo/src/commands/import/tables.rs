@@ -48,6 +48,17 @@ pub(super) async fn describe(client: &Client, table: &str) -> Result<Value, Fail
     }
 }
 
+/// The keys of a table, or `None` if there is no such table.
+pub(super) async fn existing(client: &Client, table: &str) -> Result<Option<Schema>, Failure> {
+    // No table has an invalid name. The check of its definition reports that name.
+    let absent = [Reason::TableNotFound, Reason::InvalidRequest];
+    match describe(client, table).await {
+        Ok(described) => Ok(Some(Schema::of(&described))),
+        Err(failure) if absent.iter().any(|it| failure.reason == it.as_str()) => Ok(None),
+        Err(failure) => Err(failure),
+    }
+}
+
 /// Creates the table without its global and vector indexes. Returns `false` if it exists.
 pub(super) async fn create(
     client: &Client,
