@@ -157,7 +157,7 @@ fn checked_tables(
     for (name, definition) in all {
         if let Some(target) = to.selection.table(Some(&name))? {
             let existing = to.sink.existing(&target)?;
-            let table = Table::new(name, target, definition, existing);
+            let table = Table::new(name, target, definition, existing)?;
             let checked = table.check(database, written_rows, options.skips_invalid_items)?;
             written_rows = written_rows.saturating_sub(checked.rows);
             warnings.extend(checked.warnings);

@@ -25,10 +25,11 @@ pub struct Schema {
     global_keys: Vec<IndexKey>,
 }
 
-/// A key attribute of an index. An item need not have it.
+/// The partition key or the sort key of an index. An item need not have its attributes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct IndexKey {
-    attribute: String,
+    attributes: Vec<String>,
+    /// For all of them together.
     most_bytes: usize,
 }
 
@@ -63,8 +64,8 @@ impl Schema {
         }
         let mut key = String::new();
         for ((name, kind), limit) in self.keys.iter().zip(MAX_KEY_BYTES) {
-            let text = key_attribute(item, name, *kind, limit)?;
-            let text = text.ok_or_else(|| problem(name, "is missing"))?;
+            let value = key_attribute(item, name, *kind, limit)?;
+            let (text, _) = value.ok_or_else(|| problem(name, "is missing"))?;
             key.extend([&*text.len().to_string(), ":", &*text]);
         }
         Ok(key)
@@ -83,8 +84,13 @@ impl Schema {
 
     fn check_index_keys(&self, item: &Item, keys: &[IndexKey]) -> Result<(), String> {
         for key in keys {
-            if let Some(kind) = self.type_of(&key.attribute) {
-                key_attribute(item, &key.attribute, kind, key.most_bytes)?;
+            let mut free_bytes = key.most_bytes;
+            for name in &key.attributes {
+                if let Some(kind) = self.type_of(name)
+                    && let Some((_, size)) = key_attribute(item, name, kind, free_bytes)?
+                {
+                    free_bytes -= size;
+                }
             }
         }
         Ok(())
@@ -92,29 +98,31 @@ impl Schema {
 }
 
 fn index_keys(indexes: &Value) -> Vec<IndexKey> {
-    let keys = list(indexes).flat_map(|index| list(&index["KeySchema"]));
-    keys.filter_map(|key| {
-        let [partition, sort] = MAX_KEY_BYTES;
-        let is_partition = key["KeyType"] == "HASH";
-        Some(IndexKey {
-            attribute: key["AttributeName"].as_str()?.to_owned(),
-            most_bytes: if is_partition { partition } else { sort },
-        })
-    })
-    .collect()
+    let mut keys = Vec::new();
+    for index in list(indexes) {
+        for (key_type, most_bytes) in ["HASH", "RANGE"].into_iter().zip(MAX_KEY_BYTES) {
+            let parts = list(&index["KeySchema"]).filter(|it| it["KeyType"] == key_type);
+            let names = parts.filter_map(|it| it["AttributeName"].as_str());
+            keys.push(IndexKey {
+                attributes: names.map(str::to_owned).collect(),
+                most_bytes,
+            });
+        }
+    }
+    keys
 }
 
 fn problem(attribute: &str, text: &str) -> String {
     format!("the key attribute {} {text}", quoted(attribute))
 }
 
-/// A text that is equal for equal values. `None` if the item lacks the attribute.
+/// A text that is equal for equal values, and the value's size. `None` if the item lacks the attribute.
 fn key_attribute<'a>(
     item: &'a Item,
     name: &str,
     kind: Kind,
     limit: usize,
-) -> Result<Option<Cow<'a, str>>, String> {
+) -> Result<Option<(Cow<'a, str>, usize)>, String> {
     // Of two attributes with one name, the last one counts.
     let values = json::members(&item.json)
         .filter(|(other, _)| json::string(other).is_some_and(|other| other == name));
@@ -129,5 +137,5 @@ fn key_attribute<'a>(
     if !(1..=limit).contains(&size) {
         return Err(problem(name, &format!("must have 1 to {limit} bytes")));
     }
-    Ok(Some(text))
+    Ok(Some((text, size)))
 }

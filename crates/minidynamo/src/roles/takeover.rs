@@ -100,9 +100,16 @@ impl Takeover {
                 ));
                 Ok(())
             }
-            Err(failure) => Err(failure.with_advice(
-                "nothing was copied. To start without these tables, choose another -dbPath",
-            )),
+            Err(failure) => {
+                let and_more = match self.search.named {
+                    Some(_) => ", and leave out --db-file",
+                    None => "",
+                };
+                Err(failure.with_advice(&format!(
+                    "nothing was copied. To start without these tables, choose another \
+                     -dbPath{and_more}"
+                )))
+            }
             Ok(()) => Ok(()),
         }
     }

@@ -34,19 +34,29 @@ pub(super) struct Checked {
 }
 
 impl Table {
+    /// Fails if the existing target has other keys. It would refuse all items, or let different ones
+    /// overwrite each other.
     pub(super) fn new(
         name: String,
         target: String,
         definition: Definition,
         existing: Option<Schema>,
-    ) -> Self {
-        Self {
+    ) -> Result<Self, String> {
+        let schema = Schema::of(&definition.table);
+        if existing.as_ref().is_some_and(|it| it.keys != schema.keys) {
+            return Err(format!(
+                "the existing table {} has other keys than the file's: delete that table, or \
+                 import the other tables one by one",
+                target.escape_debug()
+            ));
+        }
+        Ok(Self {
             name,
             target,
-            schema: Schema::of(&definition.table),
-            existing,
             definition,
-        }
+            schema,
+            existing,
+        })
     }
 
     /// Visits the JSON of each row, in the order of their writing. So of two rows with one key, the

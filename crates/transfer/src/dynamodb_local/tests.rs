@@ -123,6 +123,13 @@ impl Sample {
     }
 }
 
+fn skipping_invalid() -> Options {
+    Options {
+        skips_invalid_items: true,
+        ..Options::default()
+    }
+}
+
 fn session(json: &str) -> String {
     format!("INSERT INTO sessions VALUES (hex(randomblob(8)), '{json}');")
 }
@@ -206,10 +213,7 @@ fn an_item_that_dynamodb_refuses_stops_the_copy_or_is_named_and_left_out() {
         let sample = Sample::changed_by(&sql);
         let refusal = sample.refusal();
         assert!(refusal.ends_with("add --skip-invalid-items"), "{refusal}");
-        let found = sample.read(&Options {
-            skips_invalid_items: true,
-            ..Options::default()
-        });
+        let found = sample.read(&skipping_invalid());
         assert_eq!((found.items.len(), found.warnings.len()), (3, 1));
         for message in [&refusal, &found.warnings[0]] {
             assert!(expected.iter().all(|it| message.contains(it)), "{message}");
@@ -218,38 +222,51 @@ fn an_item_that_dynamodb_refuses_stops_the_copy_or_is_named_and_left_out() {
 }
 
 #[test]
-fn an_item_that_an_existing_table_refuses_is_found_before_any_write() {
-    let sample = Sample::changed_by("");
-    let copied = sample.read(&Options::default()).definitions;
-    let mut other_keys = copied.clone();
-    other_keys.remove("orders");
-    other_keys.get_mut("sessions").unwrap().table["AttributeDefinitions"][0]["AttributeType"] =
-        "N".into();
-    for (existing, item, problem) in [
-        (
-            copied,
-            r#"{"shop":{"S":"north"},"number":{"N":"2"}}"#,
-            "table orders: the key attribute `buyer` has the type N",
-        ),
-        (
-            other_keys,
-            r#"{"id":{"S":"a"}}"#,
-            "table sessions: the key attribute `id` has the type S",
-        ),
+fn an_item_that_an_existing_index_refuses_is_found_before_any_write() {
+    let long = "x".repeat(1500);
+    let two_long_parts = format!(
+        r#"UPDATE orders SET ObjectJSON = '{{"shop":{{"S":"north"}},"number":{{"N":"2"}},"buyer":{{"S":"{long}"}},"town":{{"S":"{long}"}}}}' WHERE rangeKey = 2"#
+    );
+    let mut copied = Sample::changed_by("").read(&Options::default()).definitions;
+    let orders = &mut copied.get_mut("orders").unwrap().table;
+    let attributes = orders["AttributeDefinitions"].as_array_mut().unwrap();
+    attributes.push(json!({"AttributeName": "town", "AttributeType": "S"}));
+    let key = &mut orders["GlobalSecondaryIndexes"][0]["KeySchema"];
+    let key = key.as_array_mut().unwrap();
+    key.push(json!({"AttributeName": "town", "KeyType": "HASH"}));
+    for (sql, problem) in [
+        ("", "`buyer` has the type N"),
+        (&two_long_parts, "`town` must have 1 to 548 bytes"),
     ] {
-        let refusal = sample.read_into(&existing, &Options::default()).err();
+        let sample = Sample::changed_by(sql);
+        let refusal = sample.read_into(&copied, &Options::default()).err();
         let refusal = refusal.unwrap();
         assert!(refusal.ends_with("add --skip-invalid-items"), "{refusal}");
-        let skipping = Options {
-            skips_invalid_items: true,
-            ..Options::default()
-        };
-        let found = sample.read_into(&existing, &skipping).unwrap();
+        let found = sample.read_into(&copied, &skipping_invalid()).unwrap();
         assert_eq!((found.items.len(), found.warnings.len()), (2, 1));
         for message in [&refusal, &found.warnings[0]] {
-            assert!(message.contains(item), "{message}");
-            assert!(message.contains(problem), "{message}");
+            let item = r#"{"shop":{"S":"north"},"number":{"N":"2"}}"#;
+            for part in [item, "the existing table orders", problem] {
+                assert!(message.contains(part), "{message}");
+            }
         }
+    }
+}
+
+#[test]
+fn an_existing_table_with_other_keys_is_refused_as_a_whole() {
+    let sample = Sample::changed_by("");
+    let copied = sample.read(&Options::default()).definitions;
+    let without_sort_key = json!([{"AttributeName": "shop", "KeyType": "HASH"}]);
+    for (pointer, value) in [
+        ("/AttributeDefinitions/0/AttributeType", json!("N")),
+        ("/KeySchema", without_sort_key),
+    ] {
+        let mut existing = copied.clone();
+        let orders = &mut existing.get_mut("orders").unwrap().table;
+        *orders.pointer_mut(pointer).unwrap() = value;
+        let refusal = sample.read_into(&existing, &skipping_invalid()).err();
+        assert!(refusal.unwrap().contains("table orders has other keys"));
     }
 }
 

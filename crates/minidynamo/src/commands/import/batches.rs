@@ -60,7 +60,8 @@ pub(super) fn read(input: Input, options: Options) -> Result<mpsc::Receiver<Even
         };
         let result = input.read(&options, &mut packer);
         if result.is_ok() {
-            _ = packer.flush(packer.batch.end);
+            // No other item can begin in the line of the last one.
+            _ = packer.flush(packer.batch.end + 1);
         }
         _ = packer.send(Event::End(result));
     });
