@@ -60,7 +60,7 @@ groups:
         annotations:
           summary: Tables would not survive the loss of a zone
           description: "`minidynamo status` names them. Run data nodes in three zones. This alert can't fire while the zone of any data node is unknown."
-          manual: docs/operating/monitoring.md#zones
+          manual: docs/reference/status.md#zones
 
       - alert: MinidynamoNotReady
         expr: minidynamo_ready == 0

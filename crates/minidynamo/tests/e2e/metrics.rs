@@ -11,10 +11,12 @@ use crate::support::{
 };
 
 const REFERENCE: &str = include_str!("../../../../docs/reference/metrics.md");
-const DOCUMENTS: [&str; 4] = [
+const DOCUMENTS: [&str; 6] = [
     REFERENCE,
     include_str!("../../../../config/alerts.yml"),
     include_str!("../../../../docs/operating/monitoring.md"),
+    include_str!("../../../../docs/reference/reading-metrics.md"),
+    include_str!("../../../../docs/reference/status.md"),
     include_str!("../../../../config/grafana-dashboard.json"),
 ];
 

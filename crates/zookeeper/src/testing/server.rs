@@ -113,7 +113,7 @@ impl ZooKeeperServer {
     }
 }
 
-/// The configuration for TLS, as in `docs/operating/zookeeper.md`.
+/// The configuration for TLS, as in `docs/reference/zookeeper.md`.
 fn tls(authority: &Authority, port: u16) -> String {
     format!(
         "secureClientPort={port}\nsecureClientPortAddress=127.0.0.1\n\

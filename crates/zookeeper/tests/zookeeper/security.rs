@@ -170,7 +170,7 @@ async fn another_user_password_or_nobody_is_refused_at_once_and_changes_nothing(
     assert_eq!(server.monitor().await["znode_count"], before);
 }
 
-/// The migration from an open tree to one that belongs to a user, as in `docs/operating/zookeeper.md`. The
+/// The migration from an open tree to one that belongs to a user, as in `docs/reference/zookeeper.md`. The
 /// operator first configures the credentials everywhere and then changes the access control lists
 /// of the existing znodes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -127,7 +127,7 @@ mod tests {
         status.routers[0].address = "db3:7400".to_owned();
         status.routers[0].zookeeper_distance_millis = 60;
         let shown = parts(&status, false).collect::<Vec<_>>().join("\n");
-        let manual = include_str!("../../../../../docs/operating/monitoring.md");
+        let manual = include_str!("../../../../../docs/reference/status.md");
         assert!(manual.contains(&format!("```text\n{shown}```")), "{shown}");
         let text = cluster(&status, false);
         assert!(
