@@ -56,6 +56,13 @@ impl Schema {
         found.map(|(_, kind)| *kind)
     }
 
+    /// Whether both have the same keys, and give no key attribute of an index different types.
+    pub(crate) fn agrees_with(&self, other: &Self) -> bool {
+        let agrees =
+            |(name, kind): &(String, Kind)| other.type_of(name).is_none_or(|it| it == *kind);
+        self.keys == other.keys && self.types.iter().all(agrees)
+    }
+
     /// Checks that the table can hold the item. Returns a text that is equal for equal keys.
     pub fn key_of(&self, item: &Item) -> Result<String, String> {
         let has_plain_values = matches!(&self.keys[..], [(name, Kind::B)] if name == "key");

@@ -232,7 +232,7 @@ impl Takeover {
         let mut warnings = match checksum(&file) {
             Ok(now) if now == record.checksum => Vec::new(),
             Ok(_) => vec![format!(
-                "{shown} has changed since it was copied, and those changes are not here. \
+                "{shown} has changed since it was copied, and no start copies it again. \
                  To write its items over these ones, use {}",
                 self.import_command(Path::new(&record.file))
             )],

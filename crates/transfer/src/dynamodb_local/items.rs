@@ -34,8 +34,8 @@ pub(super) struct Checked {
 }
 
 impl Table {
-    /// Fails if the existing target has other keys. It would refuse all items, or let different ones
-    /// overwrite each other.
+    /// Fails if the existing target has other keys. It would refuse all items or an index, or let
+    /// different items overwrite each other.
     pub(super) fn new(
         name: String,
         target: String,
@@ -43,10 +43,10 @@ impl Table {
         existing: Option<Schema>,
     ) -> Result<Self, String> {
         let schema = Schema::of(&definition.table);
-        if existing.as_ref().is_some_and(|it| it.keys != schema.keys) {
+        if existing.as_ref().is_some_and(|it| !it.agrees_with(&schema)) {
             return Err(format!(
-                "the existing table {} has other keys than the file's: delete that table, or \
-                 import the other tables one by one",
+                "the existing table {} has other keys than the file's, for itself or an index: \
+                 delete that table, or import the other tables one by one",
                 target.escape_debug()
             ));
         }

@@ -260,6 +260,7 @@ fn an_existing_table_with_other_keys_is_refused_as_a_whole() {
     let without_sort_key = json!([{"AttributeName": "shop", "KeyType": "HASH"}]);
     for (pointer, value) in [
         ("/AttributeDefinitions/0/AttributeType", json!("N")),
+        ("/AttributeDefinitions/3/AttributeType", json!("N")),
         ("/KeySchema", without_sort_key),
     ] {
         let mut existing = copied.clone();
