@@ -12,7 +12,7 @@ import pytest
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "ansible"))
 from plugins.filter.files import quote_variable, to_toml
-from plugins.module_utils import backup_keys
+from plugins.module_utils import backup_keys, system
 from plugins.module_utils.common import RELEASE, Refusal, can_go_back, key_digests, release_of, write
 from plugins.module_utils.store import check_kept, store_in
 from plugins.module_utils.system import parse_variables
@@ -143,6 +143,18 @@ def test_an_empty_member_votes_only_together_with_all_survivors(size: int) -> No
         survivors = {host.name for host in damaged.survivors}
         majorities = list(map(set, combinations(damaged.plan()["first_voters"], size // 2 + 1)))
         assert majorities and all(it <= survivors or it >= survivors for it in majorities)
+
+
+def test_a_running_member_counts_as_empty_only_after_its_chance_of_an_election(tmp_path, monkeypatch) -> None:
+    epoch = tmp_path / "version-2/currentEpoch"
+    epoch.parent.mkdir()
+    # The member takes part in an election during the second pause.
+    epochs = iter("01")
+    monkeypatch.setattr(system.time, "sleep", lambda _: epoch.write_text(next(epochs)))
+    for runs, seconds, has_data in (False, 60, False), (True, 0, False), (True, 60, True):
+        monkeypatch.setattr(system.ZOOKEEPER, "runs", lambda runs=runs: runs)
+        system.await_first_election(str(tmp_path), seconds)
+        assert system.zookeeper_has_data(str(tmp_path)) == has_data
 
 
 def test_a_store_is_new_only_if_its_place_or_its_credentials_are() -> None:

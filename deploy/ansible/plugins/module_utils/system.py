@@ -6,6 +6,7 @@ import re
 import shlex
 import socket
 import ssl
+import time
 from datetime import datetime, timezone
 from pathlib import Path
 
@@ -139,6 +140,13 @@ def zookeeper_epoch(folder: str) -> int:
 
 def zookeeper_has_data(folder: str) -> bool:
     return zookeeper_epoch(folder) > 0
+
+
+def await_first_election(folder: str, seconds: float = 20) -> None:
+    """Empty members that a killed run has started get their data a moment apart, and the later ones would seem lost."""
+    deadline = time.monotonic() + seconds
+    while not zookeeper_has_data(folder) and ZOOKEEPER.runs() and time.monotonic() < deadline:
+        time.sleep(0.2)
 
 
 def zookeeper_mode() -> str:

@@ -35,13 +35,14 @@ def probe(machine: Machine, given: Json) -> Json:
         raise Refusal("this machine is shutting down: run this again when it is back")
     settings = system.parse_settings(read(system.SETTINGS))
     old_dir = settings.get("server.data_dir") or settings.get("dev.data_dir") or machine.data_dir
+    zookeeper_dir = find_zookeeper_dir(machine)
+    system.await_first_election(zookeeper_dir)
     mode, caught_up, nodes = system.zookeeper_mode(), SERVER.runs() and not machine.trouble(), []
     if caught_up:
         with suppress(Refusal):
             nodes = machine.nodes()
         if not given["check_mode"]:
             machine.release()
-    zookeeper_dir = find_zookeeper_dir(machine)
     files = files_below(ETC)
     files.pop(system.VARIABLES.name, None)
     return {
