@@ -127,6 +127,8 @@ HALF_REJOINED = [*TWO_REPLACED, server(5, {"zookeeper_id": 1, "nodes": {}}, zook
         (ALL_ERASED, "", "empty_zookeeper=true"),
         (ALL_ERASED, "rejoin", "no member has"),
         (ALL_ERASED, "start_empty", None),
+        ([], "start_empty", None),
+        ([member(1, {"zookeeper_mode": "", "zookeeper_runs": False})], "start_empty", "10.0.0.1 has ZooKeeper's data"),
         ([*ALL_ERASED, member(3, None)], "start_empty", "10.0.0.3 did not answer"),
         ([*ALL_ERASED, server(4)], "start_empty", "only 10.0.0.4 has"),
     ],

@@ -36,7 +36,9 @@ def probe(machine: Machine, given: Json) -> Json:
     settings = system.parse_settings(read(system.SETTINGS))
     old_dir = settings.get("server.data_dir") or settings.get("dev.data_dir") or machine.data_dir
     zookeeper_dir = find_zookeeper_dir(machine)
-    system.await_first_election(zookeeper_dir)
+    # Any other run must find empty members before they can elect each other.
+    if given["empty_zookeeper"]:
+        system.await_first_election(zookeeper_dir)
     mode, caught_up, nodes = system.zookeeper_mode(), SERVER.runs() and not machine.trouble(), []
     if caught_up:
         with suppress(Refusal):
@@ -72,4 +74,5 @@ def probe(machine: Machine, given: Json) -> Json:
 
 
 if __name__ == "__main__":
-    serve(probe, {"time": {"type": "float", "required": True}}, before=claim)
+    arguments = {"time": {"type": "float", "required": True}, "empty_zookeeper": {"type": "bool", "default": False}}
+    serve(probe, arguments, before=claim)

@@ -130,6 +130,8 @@ class Cluster:
             self.check_machine(host)
         self.check_nodes()
         self.check_epochs()
+        if start_empty and len(self.empty_members) < 2:
+            self.check_none_missed_the_election()
         if rejoin:
             self.check_rejoin()
         elif len(self.empty_members) > 1 and (self.id or self.survivors):
@@ -215,6 +217,14 @@ class Cluster:
                     f"ZooKeeper on {names(serving)} may have started empty, because {host.name} has seen more "
                     "elections: if a second run says so too, see docs/operating/lost-zookeeper-data.md"
                 )
+
+    def check_none_missed_the_election(self) -> None:
+        """The others may have started empty, and elected each other. A stopped member would then take their data."""
+        if stopped := [host for host in self.survivors if not host.found["zookeeper_runs"]]:
+            raise Refusal(
+                f"{names(stopped)} has ZooKeeper's data, but does not run it: if the others have started empty, don't "
+                "start it, and see docs/operating/lost-zookeeper-data.md"
+            )
 
     def check_all_answer(self) -> None:
         if self.silent:
