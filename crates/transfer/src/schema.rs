@@ -84,8 +84,9 @@ impl Schema {
         self.check_index_keys(item, &self.local_keys)
     }
 
-    /// Checks that the global indexes let a client write the item.
-    pub(crate) fn check_global_keys(&self, item: &Item) -> Result<(), String> {
+    /// Checks that the local and the global indexes let a client write the item.
+    pub(crate) fn check_indexes(&self, item: &Item) -> Result<(), String> {
+        self.check_index_keys(item, &self.local_keys)?;
         self.check_index_keys(item, &self.global_keys)
     }
 

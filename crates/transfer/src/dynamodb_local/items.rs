@@ -85,8 +85,7 @@ impl Table {
             let target = self.target.escape_debug();
             let misfit =
                 |problem| format!("it does not fit the existing table {target}: {problem}");
-            existing.check(&item).map_err(misfit)?;
-            existing.check_global_keys(&item).map_err(misfit)?;
+            existing.check_indexes(&item).map_err(misfit)?;
         }
         Ok(item)
     }
@@ -110,8 +109,8 @@ impl Table {
         format!("table {}, item {{{key}}}", self.name.escape_debug())
     }
 
-    /// Reads all items. An earlier run has written the first `written_rows`, and may then have
-    /// added an index that would refuse them.
+    /// Reads all items. The target already has the first `written_rows`, so its indexes need not
+    /// accept them.
     pub(super) fn check(
         &self,
         database: &Connection,

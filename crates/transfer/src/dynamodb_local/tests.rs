@@ -81,7 +81,7 @@ impl Sample {
         found
     }
 
-    /// Reads it into a sink that has these tables.
+    /// Reads it into a sink that has these tables. After a refusal, the sink must have got nothing.
     fn read_into(
         &self,
         existing: &BTreeMap<String, Definition>,
@@ -94,20 +94,16 @@ impl Sample {
         match Input::of_dynamodb_local(self.path.clone()).read(options, &mut found) {
             Ok(()) => Ok(found),
             Err(error) => {
-                assert!(error.is_checked_first && found.items.is_empty());
+                assert!(found.definitions.is_empty() && found.items.is_empty());
+                assert!(error.is_checked_first && error.message.contains("a?b.db: "));
                 Err(error.message)
             }
         }
     }
 
-    /// The sink must get nothing.
     fn refusal(&self) -> String {
-        let mut found = Found::default();
-        let input = Input::of_dynamodb_local(self.path.clone());
-        let error = input.read(&Options::default(), &mut found).unwrap_err();
-        assert!(found.definitions.is_empty() && found.items.is_empty());
-        assert!(error.is_checked_first && error.message.contains("a?b.db: "));
-        error.message
+        let read = self.read_into(&BTreeMap::new(), &Options::default());
+        read.err().unwrap()
     }
 
     /// What a writer leaves that dies after these statements.
