@@ -51,7 +51,7 @@
 //!
 //! * **PreVote** (Ongaro's thesis, 9.6): a replica first asks whether it could win, without
 //!   changing its term. So a replica that returns after a network partition doesn't disrupt the
-//!   group.
+//!   group. A replica grants none while it stores a term or a vote, so elections end on slow disks.
 //! * **CheckQuorum**: a leader steps down if a majority has not answered for an election timeout. A
 //!   replica that has recently heard from a leader votes for no other candidate, unless that leader
 //!   transfers leadership.

@@ -104,8 +104,14 @@ struct Limits {
 #[derive(Debug)]
 enum State {
     Follower,
-    PreCandidate { granted: BTreeSet<ReplicaId> },
-    Candidate { granted: BTreeSet<ReplicaId> },
+    PreCandidate {
+        granted: BTreeSet<ReplicaId>,
+        /// Its votes so far, if it was a candidate in this term. Late votes still elect it.
+        votes: Option<BTreeSet<ReplicaId>>,
+    },
+    Candidate {
+        granted: BTreeSet<ReplicaId>,
+    },
     Leader(Leader),
 }
 
@@ -336,7 +342,7 @@ impl Replica {
         self.time.now += 1;
         if matches!(self.state, State::Leader(_)) {
             self.leader_tick();
-        } else {
+        } else if !self.is_storing_election() {
             self.time.election_elapsed += 1;
             if self.time.election_elapsed >= self.time.election_timeout {
                 self.election_timed_out();

@@ -7,6 +7,7 @@ mod members;
 mod reads;
 mod replication;
 mod safety;
+mod slow_disks;
 mod snapshots;
 mod trouble;
 

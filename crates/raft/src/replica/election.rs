@@ -7,6 +7,12 @@
 //!      ▲                     │  (term unchanged)              │ (term + 1)             │
 //!      └─────────────────────┴──────── a leader, or a higher term ────────────────────┘
 //! ```
+//!
+//! An election needs two syncs in a row: the candidate's vote, then those of the others. On slow
+//! disks that takes longer than the timeout, and each election would end the one before it. So a
+//! replica that still stores a new term or its vote neither times out nor grants a PreVote. A
+//! candidate that has timed out then gets no majority for the next term, and still counts the votes
+//! for this one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,6 +22,17 @@ use super::{CatchUp, Leader, Lease, Reads, Replica, State};
 use crate::log::Point;
 use crate::progress::Progress;
 use crate::{Body, Broken, Entry, EntryKind, HardState, Index, Message, ReplicaId, Term};
+
+impl State {
+    /// The votes of a replica that can still win the current term.
+    fn votes(&mut self) -> Option<&mut BTreeSet<ReplicaId>> {
+        match self {
+            Self::Candidate { granted } => Some(granted),
+            Self::PreCandidate { votes, .. } => votes.as_mut(),
+            Self::Follower | Self::Leader(_) => None,
+        }
+    }
+}
 
 impl Replica {
     /// Skips the first election timeout where no leader can be disturbed: in a new group, and in a
@@ -55,7 +72,8 @@ impl Replica {
             if latest.is_quorum(|id| granted.contains(&id)) {
                 return self.stand(false);
             }
-            self.state = State::PreCandidate { granted };
+            let votes = self.state.votes().map(std::mem::take);
+            self.state = State::PreCandidate { granted, votes };
         }
         let Point {
             index: last_index,
@@ -114,24 +132,24 @@ impl Replica {
         }
     }
 
+    /// Whether an election is under way, and its term or this replica's vote is not durable yet.
+    pub(super) fn is_storing_election(&self) -> bool {
+        self.leader.is_none() && self.persistence.durable_hard != self.hard
+    }
+
     pub(super) fn on_vote(&mut self, from: ReplicaId, given: bool) {
-        let State::Candidate { granted } = &mut self.state else {
+        let Some(votes) = self.state.votes().filter(|_| given) else {
             return;
         };
-        if given {
-            granted.insert(from);
-            if self
-                .configurations
-                .latest()
-                .is_quorum(|id| granted.contains(&id))
-            {
-                self.become_leader();
-            }
+        votes.insert(from);
+        let latest = self.configurations.latest();
+        if latest.is_quorum(|id| votes.contains(&id)) {
+            self.become_leader();
         }
     }
 
     pub(super) fn on_pre_vote(&mut self, from: ReplicaId, term: Term) {
-        let State::PreCandidate { granted } = &mut self.state else {
+        let State::PreCandidate { granted, .. } = &mut self.state else {
             return;
         };
         if term == self.hard.term.next() {
@@ -148,7 +166,7 @@ impl Replica {
 
     /// A refusal carries this replica's own term, so that a candidate that is behind learns it.
     pub(super) fn on_request_pre_vote(&mut self, from: ReplicaId, term: Term, last: Point) {
-        let is_free = !self.leader_is_alive() && !self.is_bound();
+        let is_free = !self.leader_is_alive() && !self.is_bound() && !self.is_storing_election();
         let granted = term > self.hard.term && is_free && self.is_up_to_date(last);
         let term = if granted { term } else { self.hard.term };
         let body = Body::PreVote { granted };

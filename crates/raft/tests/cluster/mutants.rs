@@ -35,7 +35,7 @@ fn is_caught(mutant: Mutant, run: impl Fn(u64) -> Option<String>) {
 }
 
 /// Rare faults are found sooner from here on.
-const LATER: u64 = 340;
+const LATER: u64 = 800;
 
 fn same_members_later(seed: u64) -> Option<String> {
     same_members(seed + LATER)
