@@ -342,7 +342,9 @@ impl Replica {
         self.time.now += 1;
         if matches!(self.state, State::Leader(_)) {
             self.leader_tick();
-        } else if !self.is_storing_election() {
+        } else if self.is_storing_election() {
+            self.stay_in_contact();
+        } else {
             self.time.election_elapsed += 1;
             if self.time.election_elapsed >= self.time.election_timeout {
                 self.election_timed_out();

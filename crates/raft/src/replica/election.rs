@@ -75,6 +75,22 @@ impl Replica {
             let votes = self.state.votes().map(std::mem::take);
             self.state = State::PreCandidate { granted, votes };
         }
+        self.request_pre_votes();
+    }
+
+    /// Called once per tick while the election waits for this replica's disk. Silent members would
+    /// take each other for lost, so it asks for PreVotes, and ignores those that it gets.
+    pub(super) fn stay_in_contact(&mut self) {
+        if self
+            .time
+            .now
+            .is_multiple_of(self.limits.heartbeat_ticks.into())
+        {
+            self.request_pre_votes();
+        }
+    }
+
+    fn request_pre_votes(&mut self) {
         let Point {
             index: last_index,
             term: last_term,
@@ -149,6 +165,9 @@ impl Replica {
     }
 
     pub(super) fn on_pre_vote(&mut self, from: ReplicaId, term: Term) {
+        if self.is_storing_election() {
+            return;
+        }
         let State::PreCandidate { granted, .. } = &mut self.state else {
             return;
         };

@@ -1,6 +1,6 @@
 //! Elections on disks whose syncs take longer than the election timeout. The paper assumes fast ones.
 
-use raft::{Message, Role};
+use raft::{Availability, Message, Role};
 
 use crate::common::{ELECTION_TICKS, Node, config, group};
 
@@ -11,6 +11,8 @@ struct SlowNode {
     /// The number of writes that the running sync covers.
     syncing: usize,
     ticks_left: u32,
+    /// For how long it has reported that it reaches no majority.
+    lonely_ticks: u32,
 }
 
 impl SlowNode {
@@ -26,6 +28,9 @@ impl SlowNode {
         } else {
             self.ticks_left -= 1;
         }
+        let is_lonely = self.node.replica.availability() == Availability::NoQuorum;
+        self.lonely_ticks = if is_lonely { self.lonely_ticks + 1 } else { 0 };
+        assert!(self.lonely_ticks <= ELECTION_TICKS / 2, "it lost contact");
         self.node.drain().send
     }
 
@@ -45,6 +50,7 @@ fn elects(size: u64, sync_ticks: &[u32], seed: u64, within_ticks: u32) -> bool {
             sync_ticks,
             syncing: 0,
             ticks_left: 0,
+            lonely_ticks: 0,
         }
     };
     let mut nodes: Vec<_> = (1..).zip(sync_ticks).map(start).collect();
@@ -59,7 +65,7 @@ fn elects(size: u64, sync_ticks: &[u32], seed: u64, within_ticks: u32) -> bool {
 }
 
 #[test]
-fn a_majority_elects_a_leader_however_long_its_syncs_take() {
+fn a_majority_stays_in_contact_and_elects_a_leader_however_long_its_syncs_take() {
     for slow in [ELECTION_TICKS, 3 * ELECTION_TICKS, 20 * ELECTION_TICKS] {
         let groups: [(u64, &[u32]); 7] = [
             (1, &[slow]),
