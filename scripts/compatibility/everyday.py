@@ -127,8 +127,8 @@ def backups(probes: Probes) -> None:
     changes = f"changes orders --from {before} --until now"
     probes.record(changes)
     (probes.program.folder / "bad.jsonl").write_text(probes.prepare(changes))
-    probes.record("undo orders bad.jsonl --dry-run")
-    probes.record("undo orders bad.jsonl --yes")
+    probes.record("undo orders bad.jsonl --all-attributes --dry-run")
+    probes.record("undo orders bad.jsonl --all-attributes --yes")
     probes.record("apply orders bad.jsonl --dry-run")
     probes.record("bulk 'UPDATE orders SET seen = true' --dry-run")
 

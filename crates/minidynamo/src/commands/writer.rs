@@ -10,24 +10,33 @@
 //!    has shown, and holds only the items of its running calls.
 //!
 //! Values can't show that a client has deleted a restored item again. So the [`journal`] notes each
-//! line before its write and after it, and a later run skips the finished ones.
+//! line before its write and after it, and a later run writes no finished line. That run still
+//! [reads](reread) the items of those lines, and names each one that is [as before](held_back).
 
 mod call;
 pub(super) mod change;
 mod check;
 mod choice;
+pub(super) mod expiry;
 pub(super) mod files;
+mod held_back;
+mod fold;
 mod input;
+mod irreversible;
 pub(super) mod journal;
+mod listed;
+mod line_counts;
 pub(super) mod new_file;
 pub(super) mod next;
 pub(super) mod plan;
 pub(super) mod preview;
 pub(super) mod progress;
+mod reread;
 pub(super) mod tally;
 pub(super) mod target;
 #[cfg(test)]
 mod tests;
+mod unchosen;
 pub(super) mod write;
 
 use std::path::PathBuf;

@@ -1,10 +1,12 @@
 //! `changes`, `undo` and `bulk` survive kills, and overwrite no later write.
 
+mod histories;
 mod lossy;
 mod plans;
 mod shop;
+mod stored;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::process::Stdio;
 use std::time::Duration;
@@ -80,6 +82,10 @@ async fn wait_until_undone(client: &Client, id: usize) {
 }
 
 fn spawn(directory: &Directory, routers: &[String], arguments: &[&str]) -> Child {
+    command(directory, routers, arguments).spawn().unwrap()
+}
+
+fn command(directory: &Directory, routers: &[String], arguments: &[&str]) -> Command {
     let mut command = Command::new(binary());
     command
         .args(["--output=json", "--router", &routers.join(",")])
@@ -92,7 +98,7 @@ fn spawn(directory: &Directory, routers: &[String], arguments: &[&str]) -> Child
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
-    command.spawn().unwrap()
+    command
 }
 
 async fn finish(child: Child, code: i32) -> Value {
@@ -168,6 +174,13 @@ async fn save_changes(cluster: &Cluster, routers: &[String], from: &str) -> Vec<
     text.lines().map(id_in).collect()
 }
 
+/// The ids in a file that a result names.
+fn ids_in(directory: &Directory, file: &Value) -> BTreeSet<usize> {
+    let path = file.as_str().map(|it| directory.path().join(it));
+    let text = path.map_or_default(|it| fs::read_to_string(it).unwrap());
+    text.lines().map(id_in).collect()
+}
+
 fn id_in(line: &str) -> usize {
     let line: Value = serde_json::from_str(line).unwrap();
     line["Keys"]["id"]["N"].as_str().unwrap().parse().unwrap()
@@ -189,12 +202,14 @@ async fn undo_beside_writers_and_kills_keeps_later_writes_and_a_second_run_chang
             &[&["undo", "orders"], more].concat(),
         )
     };
-    finish(undo(&cluster, &["bad.jsonl"]), 2).await;
+    finish(undo(&cluster, &["bad.jsonl", "--whole-items"]), 2).await;
+    finish(undo(&cluster, &["bad.jsonl", "--yes"]), 2).await;
+    let whole = ["bad.jsonl", "--whole-items", "--yes"];
 
     // The writer stays close to the item that the command is about to undo.
     let later: Vec<_> = ids.chunks(5).map(|group| group[4]).collect();
     write(&client, ids[ITEMS - 1], Some("later")).await;
-    let first = undo(&cluster, &["bad.jsonl", "--yes", "--rate=150"]);
+    let first = undo(&cluster, &[&whole[..], &["--rate=150"]].concat());
     let writer = async {
         for group in ids.chunks(5) {
             wait_until_undone(&client, group[0]).await;
@@ -220,15 +235,19 @@ async fn undo_beside_writers_and_kills_keeps_later_writes_and_a_second_run_chang
         .unwrap();
     write(&client, deleted, None).await;
     let after_first = states(&client).await;
-    let second = finish(undo(&cluster, &["bad.jsonl", "--yes"]), 4).await;
+    let second = finish(undo(&cluster, &whole), 4).await;
     assert_eq!(second["undone"], 0);
+    // A later item has the padding of the bad one that the first run has deleted.
+    let held_back = ids_in(&cluster.directory, &second["held_back_file"]);
+    let others = held_back.iter().filter(|id| !later.contains(id));
+    assert_eq!(Vec::from_iter(others), [&deleted]);
     assert_eq!(second["conflicts"], first["conflicts"]);
     assert_eq!(states(&client).await, after_first);
 
     let conflicts = second["conflicts_file"].as_str().unwrap();
     let overwritten = finish(undo(&cluster, &[conflicts, "--yes", "--overwrite"]), 0).await;
     assert_eq!(overwritten["undone"], first["conflicts"]);
-    let anew = ["bad.jsonl", "--yes", "--overwrite", "--ignore-journal"];
+    let anew = [&whole[..], &["--overwrite", "--ignore-journal"]].concat();
     finish(undo(&cluster, &anew), 0).await;
     for (id, found) in states(&client).await {
         assert_eq!(found.as_deref(), good(id), "item {id}");

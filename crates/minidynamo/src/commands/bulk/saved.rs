@@ -15,6 +15,8 @@ use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::own_file::OwnFile;
+use crate::commands::writer::expiry::Expiry;
 use crate::commands::writer::journal::{DAY_MILLIS, KEPT_DAYS};
 use crate::commands::writer::plan::Plan;
 use crate::commands::writer::shown;
@@ -42,6 +44,12 @@ pub(super) struct Record {
     /// The id of the journal that has the plan's progress.
     journal: String,
     pub(super) planned_millis: u64,
+    /// The files that its runs have written for the user, the latest last.
+    #[serde(default)]
+    pub(super) files: Vec<OwnFile>,
+    /// If it retries conflicts: the files in which the plans before it have left uncertain lines.
+    #[serde(default)]
+    pub(super) uncertain_files: Vec<String>,
     /// `None` while it is unfinished.
     pub(super) ending: Option<Ending>,
 }
@@ -72,6 +80,8 @@ impl Record {
             request,
             journal,
             planned_millis: moment::now(),
+            files: Vec::new(),
+            uncertain_files: Vec::new(),
             ending: None,
         }
     }
@@ -81,7 +91,8 @@ impl Record {
             name: self.table.clone(),
             id: self.table_id.clone(),
             schema: self.schema.clone(),
-            expiry: None,
+            expiry: Expiry::Off,
+            indexes: Vec::new(),
         }
     }
 
@@ -216,14 +227,14 @@ impl Folder {
     }
 
     /// Keeps only the record, because the lines have items.
-    pub(super) fn end(&self, mut record: Record, ending: &Ending) -> Result<(), Failure> {
+    pub(super) fn end(&self, record: &mut Record, ending: &Ending) -> Result<(), Failure> {
         record.ending = Some(ending.clone());
-        self.save(&record)?;
+        self.save(record)?;
         let lines = self.path.join(LINES);
         fs::remove_file(&lines).map_err(|error| unusable(&lines, &error))
     }
 
-    fn save(&self, record: &Record) -> Result<(), Failure> {
+    pub(super) fn save(&self, record: &Record) -> Result<(), Failure> {
         let path = self.path.join(RECORD);
         let save = || -> io::Result<()> {
             let mut file = tempfile::NamedTempFile::new_in(&self.path)?;

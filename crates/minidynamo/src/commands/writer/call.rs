@@ -2,8 +2,10 @@
 //!
 //! After an unknown outcome, a write is sent again only with the same identity. So its shard applies
 //! it once, and returns the outcome of the first attempt. Each new identity is in the journal first.
+//! If an outage lasts until the shard forgets the identity, the call goes on as a later run would.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use client::Reason;
 use dynamodb::partiql::BulkStatement;
@@ -12,9 +14,10 @@ use items::{EncodedItem, Path};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
+use super::Verb;
 use super::change::{Change, add_item};
 use super::journal::LineId;
-use super::progress::{Attempt, Course};
+use super::progress::{Attempt, Course, Progress};
 use super::write::Writer;
 use crate::commands::call::{self, Operation};
 use crate::failure::Failure;
@@ -22,6 +25,9 @@ use crate::failure::Failure;
 /// An attempt that was certainly not applied gets a new identity at this age. So the identity has
 /// most of its life left if a later outcome is unknown.
 const RENEW_AFTER_MILLIS: u64 = 10_000;
+/// The client sends one request for at most this long, whatever `--timeout` is, because it can't
+/// renew the identity.
+const SEND_TIMEOUT: Duration = Duration::from_secs(20);
 /// These errors may concern a single item. Any other one ends the command.
 const OF_ONE_ITEM: [Reason; 5] = [
     Reason::ConditionFailed,
@@ -36,7 +42,12 @@ const OF_ONE_ITEM: [Reason; 5] = [
 pub(super) enum End {
     Written,
     DoneAlready,
+    FinishedEarlier,
+    /// An earlier run has finished it, but its item is as before that run.
+    HeldBack,
     Conflict,
+    /// `undo` would create the item, and TTL would delete it at once.
+    Expired,
     /// With the cause.
     Refused(String),
     Uncertain,
@@ -51,6 +62,10 @@ pub(super) struct Call {
     pub(super) change: Change,
     /// The line as the plan has it.
     pub(super) text: String,
+    /// The line with the paths that earlier runs have finished, if there are any.
+    pub(super) finished: Option<Change>,
+    /// A write in the other direction that may still be applied.
+    pub(super) opposing: Option<Attempt>,
     pub(super) course: Course,
     /// The write that the journal has as begun for this call.
     pub(super) attempt: Option<Attempt>,
@@ -68,48 +83,119 @@ impl Call {
         change.mark_uncertain();
         change.line()
     }
+
+    pub(super) fn end_after(&self, failure: Failure) -> End {
+        match (is_of_one_item(&failure), self.is_in_doubt) {
+            (true, false) => End::Refused(failure.message.replace(char::is_control, " ")),
+            // Its own exit code would promise that nothing was written.
+            (true, true) => End::Failed(Failure::new(failure.message)),
+            (false, _) => End::Failed(failure),
+        }
+    }
 }
 
 impl Writer<'_> {
     pub(super) async fn call(&self, call: &mut Call) -> End {
-        let ended = match call.course {
-            Course::Uncertain => Ok(End::Uncertain),
-            Course::Write | Course::Repeat(_) => self.write(call).await,
-            Course::LookOnly => self.look(&call.change).await.map(|it| match it.outcome {
-                Outcome::Unchanged => End::DoneAlready,
-                Outcome::Replaced | Outcome::Conflict => End::Conflict,
-            }),
-            Course::LookFirst => match self.look(&call.change).await.map(|it| it.outcome) {
-                Ok(Outcome::Unchanged) => Ok(End::Written),
-                Ok(Outcome::Conflict) => Ok(End::Uncertain),
-                Ok(Outcome::Replaced) => self.write(call).await,
-                Err(failure) => Err(failure),
-            },
-        };
-        ended.unwrap_or_else(
-            |failure| match (is_of_one_item(&failure), call.is_in_doubt) {
-                (true, false) => End::Refused(failure.message.replace(char::is_control, " ")),
-                // Its own exit code would promise that nothing was written.
-                (true, true) => End::Failed(Failure::new(failure.message)),
-                (false, _) => End::Failed(failure),
-            },
-        )
+        let ended = self.follow_course(call).await;
+        ended.unwrap_or_else(|failure| call.end_after(failure))
+    }
+
+    async fn follow_course(&self, call: &mut Call) -> Result<End, Failure> {
+        if let Some(attempt) = call.opposing {
+            self.stop_opposing(&call.change, attempt).await?;
+        }
+        let mut first_failure = None;
+        loop {
+            match call.course {
+                Course::Reread => return Ok(End::FinishedEarlier),
+                Course::Uncertain => return Ok(End::Uncertain),
+                Course::LookOnly => {
+                    return Ok(match self.look(&call.change).await?.outcome {
+                        Outcome::Unchanged => End::DoneAlready,
+                        Outcome::Replaced | Outcome::Conflict => End::Conflict,
+                    });
+                }
+                Course::LookFirst => match self.look(&call.change).await?.outcome {
+                    Outcome::Unchanged => return Ok(End::Written),
+                    Outcome::Conflict => return Ok(End::Uncertain),
+                    Outcome::Replaced => {}
+                },
+                Course::Write | Course::Repeat(_) => {}
+            }
+            if let Some(end) = self.write(call, &mut first_failure).await? {
+                return Ok(end);
+            }
+            let progress = Progress {
+                marks: Vec::new(),
+                begun: call.attempt.take(),
+            };
+            call.course = progress.course(&call.change, self.caution(), self.new_attempt());
+            call.is_in_doubt = false;
+            // Until the cluster is back, the next line would only become uncertain too.
+            let waited = first_failure.map_or_default(|it: Instant| it.elapsed());
+            let limit = self.context.admin_timeout.saturating_sub(waited);
+            self.look_within(&call.change, limit).await?;
+        }
+    }
+
+    /// Sends the identity of a killed run's write with a request that changes nothing. Afterwards
+    /// that write has been applied, or never will be.
+    async fn stop_opposing(&self, change: &Change, attempt: Attempt) -> Result<(), Failure> {
+        let mut idle = change.clone();
+        idle.old = change.wanted(self.verb.direction()).cloned();
+        idle.new = idle.old.clone();
+        if let Some(paths) = &mut idle.paths {
+            paths.truncate(1);
+        }
+        let more = json!({ "DryRun": false, "RequestId": request_id(attempt, true) });
+        let request = self.plain().request(&idle, &more);
+        let began = Instant::now();
+        let mut backoff = call::BACKOFF;
+        while attempt.is_recent(self.now_millis())
+            && let Err(failure) = request.send().await
+        {
+            if !request.may_repeat_after(&failure) || began.elapsed() >= self.context.admin_timeout
+            {
+                return Err(failure.without_codes());
+            }
+            sleep(environment::jittered(backoff.take())).await;
+        }
+        Ok(())
     }
 
     /// Makes a dry run of a line.
     pub(super) async fn look(&self, change: &Change) -> Result<Response, Failure> {
+        self.look_within(change, self.context.admin_timeout).await
+    }
+
+    async fn look_within(&self, change: &Change, limit: Duration) -> Result<Response, Failure> {
         let more = json!({ "DryRun": true, "RequestId": request_id(self.new_attempt(), false) });
-        let dry_run = self
-            .request(change, &more)
-            .repeated_for(self.context.admin_timeout);
+        let dry_run = self.request(change, &more).repeated_for(limit);
         dry_run.parsed().await.map_err(Failure::without_codes)
     }
 
-    async fn write(&self, call: &mut Call) -> Result<End, Failure> {
-        if self.options.dry_run {
-            return Ok(self.end_of(self.look(&call.change).await?));
+    /// Whether `undo` would create an item that TTL may delete at once.
+    async fn would_expire(&self, change: &Change) -> Result<bool, Failure> {
+        let may_create = change.paths.is_none() && (change.new.is_none() || self.overwrites);
+        let is_expired = |old| self.target.expiry.may_delete(old, self.now_millis());
+        if self.verb != Verb::Undo || !may_create || !change.old.as_ref().is_some_and(is_expired) {
+            return Ok(false);
         }
-        let mut first_failure = None;
+        Ok(self.target.read_item(self.context, change).await?.is_none())
+    }
+
+    /// Returns `None` if the outcome is unknown, and the shard may have forgotten the write.
+    async fn write(
+        &self,
+        call: &mut Call,
+        first_failure: &mut Option<Instant>,
+    ) -> Result<Option<End>, Failure> {
+        if self.would_expire(&call.change).await? {
+            return Ok(Some(End::Expired));
+        }
+        if self.options.dry_run {
+            return Ok(Some(self.end_of(self.look(&call.change).await?)));
+        }
         let mut backoff = call::BACKOFF;
         let mut is_spent = false;
         loop {
@@ -128,7 +214,7 @@ impl Writer<'_> {
                 Ok(response) => {
                     let end = self.end_of(call::parse(&response)?);
                     call.is_in_doubt = false;
-                    return Ok(end);
+                    return Ok(Some(end));
                 }
                 Err(failure) => failure,
             };
@@ -146,13 +232,16 @@ impl Writer<'_> {
             if self.is_stopping.get() && !call.is_in_doubt {
                 return Err(Failure::new("interrupted"));
             }
+            if call.is_in_doubt && !attempt.is_recent(self.now_millis()) {
+                return Ok(None);
+            }
             sleep(environment::jittered(backoff.take())).await;
         }
     }
 
     fn begin_again(&self, line: LineId) -> Result<Attempt, Failure> {
         let attempt = self.new_attempt();
-        let note = || self.journal.change(line, |it| it.begun = Some(attempt));
+        let note = || self.journal.change(line, |it| it.begin(attempt));
         self.journal.batch(note).map(|()| attempt)
     }
 
@@ -181,7 +270,11 @@ impl Writer<'_> {
                 members["Condition"] = statement.condition()["Condition"].clone();
                 members["Parameters"] = statement.condition()["Parameters"].clone();
             }
-            members["Paths"] = texts(changed);
+            // Without a list, the router takes all differences within the attributes that it gets.
+            let are_attributes = changed.iter().all(|it| it.steps.is_empty());
+            if self.statement.is_some() || !(are_attributes && change.is_wide()) {
+                members["Paths"] = texts(changed);
+            }
             expected = expected.map(|it| only(&it, changed.iter().chain(&checked)));
             wanted = wanted.map(|it| only(&it, changed.iter()));
         }
@@ -192,7 +285,9 @@ impl Writer<'_> {
         add_item(&mut request, "Item", wanted.as_ref());
         request.push('}');
         let request = dynamodb::item_file::with_exponents(request.as_bytes()).unwrap_or(request);
-        call::Call::new(&self.context.client, operation(change), &request)
+        let timeout = self.context.data_timeout.min(SEND_TIMEOUT);
+        let client = self.context.client.with_timeout(timeout);
+        call::Call::new(&client, operation(change), &request)
     }
 }
 

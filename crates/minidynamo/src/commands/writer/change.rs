@@ -8,19 +8,20 @@ use model::Key;
 use serde_json::{Value, json};
 use transfer::changes::{BOTH_IMAGES, NEW_IMAGE};
 
-use super::{Direction, shown};
+use super::{Direction, listed, shown};
 use crate::commands::changes::line::Kind;
 
 /// The members of `Metadata` that say when, or by which `bulk`, a change was made.
 pub(in crate::commands) const ORIGINS: [&str; 2] = ["WriteTimestampMicros", "BulkId"];
 pub(super) const UNCERTAIN: &str = "Uncertain";
+pub(super) const WHOLE_ITEM: &str = "WholeItem";
 
 #[derive(Debug, Clone)]
 pub(in crate::commands) struct Change {
     /// Without `Paths`. It names table and view also for the line of an export, so that a conflict
     /// is valid input.
     pub(in crate::commands) metadata: Value,
-    pub(super) key: Key,
+    pub(in crate::commands) key: Key,
     pub(super) keys: EncodedItem,
     pub(super) old: Option<EncodedItem>,
     pub(super) new: Option<EncodedItem>,
@@ -46,15 +47,21 @@ impl Change {
         };
         let old = image("OldImage")?;
         let new = image("NewImage")?;
-        let mut metadata = serde_json::to_value(line.get("Metadata")).unwrap_or_default();
-        let paths = metadata.as_object_mut().and_then(|it| it.remove("Paths"));
+        let given = line.get("Metadata");
+        let paths = given.and_then(|it| it.get("Paths"));
+        let paths = paths.map(|it| listed::parse(it, old.as_ref(), new.as_ref()));
+        let members = given.and_then(|it| it.as_object().ok()).unwrap_or_default();
+        let others = members.iter().filter(|(name, _)| name != "Paths");
+        let metadata = others
+            .map(|(name, it)| (name.as_ref(), json!(it)))
+            .collect();
         Ok(Self {
             metadata,
             key,
             keys,
             old,
             new,
-            paths: paths.as_ref().map(parse_paths).transpose()?,
+            paths: paths.transpose()?,
         })
     }
 
@@ -102,8 +109,19 @@ impl Change {
         self.metadata[UNCERTAIN] = json!({ "BOOL": true });
     }
 
-    pub(super) fn is_uncertain(&self) -> bool {
+    pub(in crate::commands) fn is_uncertain(&self) -> bool {
         self.metadata[UNCERTAIN]["BOOL"] == true
+    }
+
+    /// Notes that the user has chosen the whole item, so that a file of conflicts needs no flag.
+    pub(super) fn choose_whole_item(&mut self) {
+        self.paths = None;
+        self.metadata[WHOLE_ITEM] = json!({ "BOOL": true });
+    }
+
+    /// Whether it says what to write: some paths, or the whole item.
+    pub(super) fn is_chosen(&self) -> bool {
+        self.paths.is_some() || self.metadata[WHOLE_ITEM]["BOOL"] == true
     }
 
     pub(super) fn is_update(&self) -> bool {
@@ -142,6 +160,14 @@ impl Change {
         })
     }
 
+    /// Whether its images differ in more paths than a request can list.
+    pub(super) fn is_wide(&self) -> bool {
+        let images = self.old.as_ref().zip(self.new.as_ref());
+        images.is_some_and(|(old, new)| {
+            paths::few_differences(&old.decode(), &new.decode()).is_none()
+        })
+    }
+
     /// Those of these paths at which its images differ. Empty unless it is an update.
     pub(super) fn differing(&self, chosen: &[Path]) -> Vec<Path> {
         let (Some(old), Some(new)) = (&self.old, &self.new) else {
@@ -159,10 +185,10 @@ impl Change {
 
     /// Its text, as `changes` prints it, without the line's end.
     pub(in crate::commands) fn line(&self) -> String {
-        let mut metadata = self.metadata.clone();
+        let mut metadata = self.metadata.to_string();
         if let Some(chosen) = &self.paths {
-            let texts = chosen.iter().map(|it| json!({ "S": paths::text(it) }));
-            metadata["Paths"] = json!({ "L": texts.collect::<Vec<_>>() });
+            metadata.pop();
+            metadata.extend([r#","Paths":"#, &listed::text(chosen), "}"]);
         }
         let mut line = format!(r#"{{"Metadata":{metadata}"#);
         add_item(&mut line, "Keys", Some(&self.keys));
@@ -189,21 +215,8 @@ fn keys_of(item: &EncodedItem, schema: &KeySchema) -> EncodedItem {
     EncodedItem::of_values(item.iter().filter(|(name, _)| is_key(name)))
 }
 
-fn text_of(item: &EncodedItem) -> String {
+pub(super) fn text_of(item: &EncodedItem) -> String {
     let mut json = Vec::new();
     item_file::write(item.as_bytes(), &mut json);
     String::from_utf8_lossy(&json).into_owned()
-}
-
-fn parse_paths(member: &Value) -> Result<Vec<Path>, String> {
-    const FORM: &str = r#"Paths in its Metadata must look like {"L":[{"S":"price"}]}"#;
-    let texts = member["L"]
-        .as_array()
-        .filter(|it| !it.is_empty())
-        .ok_or(FORM)?;
-    let parse = |text: &Value| {
-        let path = paths::parse(text["S"].as_str().ok_or(FORM)?);
-        path.map_err(|error| format!("Paths in its Metadata: {}", error.message))
-    };
-    texts.iter().map(parse).collect()
 }

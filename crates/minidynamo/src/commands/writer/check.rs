@@ -6,7 +6,7 @@ use model::limits::MAX_ITEM_BYTES;
 use serde_json::Value;
 use transfer::changes::{BOTH_IMAGES, Export, NEW_IMAGE};
 
-use super::change::{Change, ORIGINS, UNCERTAIN};
+use super::change::{Change, ORIGINS, UNCERTAIN, WHOLE_ITEM};
 use super::target::Target;
 use super::{Direction, shown};
 
@@ -83,7 +83,10 @@ impl Checker<'_> {
             ));
         }
         let mut metadata = Change::metadata_of(id, name, view);
-        for name in ORIGINS.into_iter().chain(["EventName", UNCERTAIN]) {
+        for name in ORIGINS
+            .into_iter()
+            .chain(["EventName", UNCERTAIN, WHOLE_ITEM])
+        {
             if let Some(value) = given.get(name) {
                 metadata[name] = value.clone();
             }

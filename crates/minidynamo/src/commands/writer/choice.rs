@@ -1,4 +1,4 @@
-//! Which paths of a line the writer takes: `--attribute`, `--all-attributes`, or the line's own.
+//! Which paths of a line the writer takes: those that the flags choose, or else the line's own.
 
 use std::collections::BTreeSet;
 
@@ -6,12 +6,28 @@ use dynamodb::replace::paths;
 use items::{KeySchema, Path};
 
 use super::change::Change;
+use super::fold::Comparison;
 use super::shown;
 use crate::failure::Failure;
+
+#[derive(Debug, Default, clap::Args)]
+#[group(multiple = false)]
+pub(super) struct ChoiceFlags {
+    /// Compare and write only this attribute, or this member of a map, like address.city. May be repeated
+    #[arg(long = "attribute", value_name = "PATH")]
+    pub(super) attributes: Vec<String>,
+    /// Compare and write only the attributes and members in which a line's images differ
+    #[arg(long)]
+    pub(super) all_attributes: bool,
+    /// Compare and write whole items
+    #[arg(long)]
+    pub(super) whole_items: bool,
+}
 
 pub(super) enum Choice {
     /// The paths in each line's `Metadata`, or else the whole item.
     OfLines,
+    WholeItems,
     /// Every path in which the images differ.
     All,
     Named {
@@ -23,9 +39,14 @@ pub(super) enum Choice {
 
 impl Choice {
     /// Reads the flags.
-    pub(super) fn new(named: &[String], is_all: bool, schema: &KeySchema) -> Result<Self, Failure> {
-        if named.is_empty() {
-            return Ok(if is_all { Self::All } else { Self::OfLines });
+    pub(super) fn new(flags: &ChoiceFlags, schema: &KeySchema) -> Result<Self, Failure> {
+        let named = &flags.attributes;
+        if flags.whole_items {
+            return Ok(Self::WholeItems);
+        } else if flags.all_attributes {
+            return Ok(Self::All);
+        } else if named.is_empty() {
+            return Ok(Self::OfLines);
         }
         let parse = |text: &String| {
             let refused =
@@ -41,21 +62,46 @@ impl Choice {
         Ok(Self::Named { paths, unused })
     }
 
+    pub(super) fn comparison(&self) -> Comparison {
+        match self {
+            Self::OfLines | Self::WholeItems => Comparison::Whole,
+            Self::All => Comparison::AllPaths,
+            Self::Named { paths: named, .. } => {
+                let named = paths::outermost(named.clone());
+                Comparison::NamedPaths(named.iter().map(paths::text).collect())
+            }
+        }
+    }
+
+    /// Notes the named paths that differ in a line, although folding may hide them.
+    pub(super) fn see(&mut self, change: &Change) {
+        if let Self::Named { paths, unused } = self
+            && !unused.is_empty()
+        {
+            let differing = change.differing(paths);
+            unused.retain(|it| !differing.contains(it));
+        }
+    }
+
     /// Sets the line's paths. Returns `false` if none of the chosen ones differs.
     pub(super) fn choose(&mut self, change: &mut Change) -> Result<bool, String> {
+        self.see(change);
         let chosen = match (self, &change.paths) {
             (Self::OfLines, None) => return Ok(true),
+            (Self::WholeItems, _) => {
+                change.choose_whole_item();
+                return Ok(true);
+            }
             _ if change.is_blind() => {
                 return Err("without old images, only whole items can be written".to_owned());
             }
             (Self::OfLines, Some(own)) => change.differing(own),
-            (Self::All, _) if !change.is_update() => return Ok(true),
-            (Self::All, _) => change.differences(),
-            (Self::Named { paths, unused }, _) => {
-                let differing = change.differing(paths);
-                unused.retain(|it| !differing.contains(it));
-                differing
+            (Self::All, _) if !change.is_update() => {
+                change.choose_whole_item();
+                return Ok(true);
             }
+            (Self::All, _) => change.differences(),
+            (Self::Named { paths, .. }, _) => change.differing(paths),
         };
         let has_any = !chosen.is_empty();
         change.paths = Some(paths::outermost(chosen));
@@ -63,7 +109,7 @@ impl Choice {
     }
 
     /// Fails if a named path has differed in no line. `changed` lists the attributes that have.
-    pub(super) fn refuse_unused(&self, changed: &str) -> Result<(), Failure> {
+    pub(super) fn refuse_unused(&self, changed: Option<String>) -> Result<(), Failure> {
         let Self::Named { unused, .. } = self else {
             return Ok(());
         };
@@ -71,8 +117,8 @@ impl Choice {
             return Ok(());
         };
         let known = match changed {
-            "" => "no line updates an item".to_owned(),
-            changed => format!("check its spelling: the lines change {changed}"),
+            None => "no line updates an item".to_owned(),
+            Some(changed) => format!("check its spelling: the lines change {changed}"),
         };
         Err(Failure::usage(format!(
             "--attribute {} differs in no line: {known}",

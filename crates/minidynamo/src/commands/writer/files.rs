@@ -3,9 +3,12 @@
 use std::path::PathBuf;
 
 use client::Reason;
+use items::EncodedItem;
 
+use super::change::Change;
 use super::check::Checker;
-use super::choice::Choice;
+use super::choice::{Choice, ChoiceFlags};
+use super::fold::Folds;
 use super::input::{self, Stop};
 use super::journal::Journal;
 use super::new_file::NewFile;
@@ -14,6 +17,7 @@ use super::plan::{NewPlan, Plan, unusable_copy};
 use super::preview::Preview;
 use super::tally::Tally;
 use super::target::Target;
+use super::unchosen::Unchosen;
 use super::write::Writer;
 use super::{Options, Verb, not_begun};
 use crate::commands::Context;
@@ -27,19 +31,18 @@ const WITHOUT_JOURNAL: &str =
 
 #[derive(Debug, Default, clap::Args)]
 pub(in crate::commands) struct FileOptions {
-    /// Compare and write only this attribute, or this member of a map, like address.city. May be repeated
-    #[arg(long = "attribute", value_name = "PATH")]
-    pub(super) attributes: Vec<String>,
-    /// Compare and write only the attributes and members in which a line's images differ
-    #[arg(long, conflicts_with = "attributes")]
-    pub(super) all_attributes: bool,
+    #[command(flatten)]
+    pub(super) choice: ChoiceFlags,
+    /// Accept a list that is empty, or has fewer lines than it says, as after a filter
+    #[arg(long)]
+    pub(super) partial: bool,
     /// Also write the items that have changed again. They lose their later writes, or only those to the chosen attributes
     #[arg(long)]
     pub(super) overwrite: bool,
     /// Accept the changes of another table with this name
     #[arg(long, value_name = "NAME")]
     pub(super) from_table: Option<String>,
-    /// Also write the lines that an earlier run has finished
+    /// Also write the lines that an earlier run has finished, if their items are as before that run
     #[arg(long)]
     pub(super) ignore_journal: bool,
     #[command(flatten)]
@@ -58,7 +61,10 @@ pub(in crate::commands) async fn run(
     let target = Target::describe(context, table).await?;
     NewFile::refuse_existing("--conflicts", options.common.conflicts.as_deref())?;
     let mut conflicts = NewFile::conflicts(table, &options.common)?;
-    let mut plan = read_plan(verb, inputs, &target, options).map_err(not_begun)?;
+    let mut held_back = conflicts.beside(table, "held-back");
+    let read_item = async |change: &Change| target.read_item(context, change).await;
+    let plan = read_plan(verb, inputs, &target, options, read_item).await;
+    let mut plan = plan.map_err(not_begun)?;
     let journal = open_journal(options, &mut plan.preview).map_err(not_begun)?;
     let mut writer = Writer::new(context, verb, &target, &options.common, &journal);
     writer.overwrites = options.overwrite;
@@ -72,7 +78,13 @@ pub(in crate::commands) async fn run(
 
     let mut tally = Tally::default();
     let written = writer
-        .run(&plan, interruption()?, &mut tally, &mut conflicts)
+        .run(
+            &plan,
+            interruption()?,
+            &mut tally,
+            &mut conflicts,
+            &mut held_back,
+        )
         .await;
     written.map_err(|failure| {
         let again = if is_dry || (journal.is_kept() && !options.ignore_journal) {
@@ -86,42 +98,62 @@ pub(in crate::commands) async fn run(
         ))
     })?;
     let file = conflicts.finish()?;
+    let held_back = held_back.finish()?;
     if context.json() {
-        let document = tally.document(verb, table, is_dry, &plan.preview, file.as_deref());
+        let mut document = tally.document(verb, table, is_dry, &plan.preview, file.as_deref());
+        document["held_back"] = tally.held_back.into();
+        document["held_back_file"] = held_back.as_deref().into();
         output::print(&document.to_string())?;
     } else {
         for remark in tally.remarks() {
             output::remark(&remark);
         }
         output::print(&format!("table {table}: {}", tally.describe(verb, is_dry)))?;
-        if tally.skipped > 0 {
-            output::remark(
-                "hint: --ignore-journal also takes the lines that an earlier run has finished",
-            );
-        }
         for warning in &plan.preview.warnings {
             output::remark(&format!("warning: {warning}"));
         }
     }
-    let next = file.as_deref().map(|file| {
+    let command_for = |file: &str| {
         let mut command = NextCommand::of_file(verb, table, file, context);
         if options.ignore_journal {
             command = command.with("--ignore-journal");
         }
         let command = command.with_value("--from-table", options.from_table.as_ref());
-        (file, command.with_value("--rate", options.common.rate))
-    });
-    verdict(verb, &tally, next, options, &plan.preview)
+        command.with_value("--rate", options.common.rate)
+    };
+    let next = file.as_deref().map(|file| (file, command_for(file)));
+    let left = verdict(verb, &tally, next, options, &plan.preview).err();
+    let held_back = held_back.filter(|_| !is_dry);
+    let held_back = held_back.map(|file| holding_back(&tally, &file, command_for(&file), options));
+    Failure::join(left.into_iter().chain(held_back).collect())
 }
 
-/// Checks the whole input, and copies the lines to write.
-pub(super) fn read_plan(
+/// The failure of a run that has held back the lines in `file`, which `command` takes.
+fn holding_back(
+    tally: &Tally,
+    file: &str,
+    mut command: NextCommand,
+    options: &FileOptions,
+) -> Failure {
+    if options.overwrite {
+        command = command.with("--overwrite");
+    }
+    conflict(format!(
+        "held back {} that an earlier run has finished: either clients have changed their items back, or that run wrote to a copy of the cluster; see {file}; to write them anyway, run {}",
+        count(tally.held_back, "line"),
+        command.with("--ignore-journal")
+    ))
+}
+
+/// Checks the whole input, and copies the lines to write. Only several exports need `read_item`.
+pub(super) async fn read_plan(
     verb: Verb,
     inputs: &[PathBuf],
     target: &Target,
     options: &FileOptions,
+    read_item: impl AsyncFn(&Change) -> Result<Option<EncodedItem>, Failure>,
 ) -> Result<Plan, Failure> {
-    let mut choice = Choice::new(&options.attributes, options.all_attributes, &target.schema)?;
+    let mut choice = Choice::new(&options.choice, &target.schema)?;
     let checker = Checker {
         target,
         direction: verb.direction(),
@@ -131,7 +163,8 @@ pub(super) fn read_plan(
     // It has no name, so nothing else changes it, and it disappears with the process.
     let copy = tempfile::tempfile().map_err(|error| unusable_copy(&error))?;
     let mut plan = NewPlan::new(copy, Preview::new(verb, target));
-    let warnings = input::read(inputs, &checker, &mut |mut change| {
+    let mut unchosen = Unchosen::default();
+    let mut take = |choice: &mut Choice, mut change: Change| {
         // An export also lists the items that were written without a change.
         if change.old == change.new && !change.is_blind() {
             return Ok(());
@@ -141,12 +174,34 @@ pub(super) fn read_plan(
             plan.preview.unaffected += 1;
             return Ok(());
         }
+        if verb == Verb::Undo && !change.is_chosen() {
+            unchosen.add(&change);
+        }
         plan.add(&change)
             .map_err(|error| Stop::Other(unusable_copy(&error)))
-    })?;
-    plan.preview.warnings = warnings;
+    };
+    let gaps = if inputs.len() > 1 {
+        let folds = Folds::new(target, verb.direction(), choice.comparison());
+        let folds = folds.map_err(|error| unusable_copy(&error))?;
+        let gaps = input::read(inputs, &checker, &mut |change| {
+            choice.see(&change);
+            folds.add(&change)
+        })?;
+        let mut take = |change| take(&mut choice, change);
+        folds.each_line(read_item, &mut take).await?;
+        gaps
+    } else {
+        input::read(inputs, &checker, &mut |change| take(&mut choice, change))?
+    };
+    let cut = gaps.first().filter(|_| !options.partial).map(|gap| {
+        Failure::usage(format!(
+            "{gap}: save the list again if it was cut off, or add --partial if you mean that"
+        ))
+    });
+    Failure::join(cut.into_iter().chain(unchosen.refusal()).collect())?;
+    plan.preview.warnings = gaps;
     if plan.preview.counts.total() + plan.preview.unaffected > 0 {
-        choice.refuse_unused(&plan.preview.changed_attributes())?;
+        choice.refuse_unused(plan.preview.attributes.text())?;
     }
     plan.finish(&target.schema)
         .map_err(|error| unusable_copy(&error))
@@ -210,8 +265,21 @@ fn verdict(
     let Some((file, command)) = next.filter(|_| !options.common.dry_run) else {
         return Ok(());
     };
+    let mut parts = Vec::new();
+    if tally.expired > 0 {
+        let items = count(tally.expired, "item");
+        let mut again = command.clone();
+        if options.overwrite {
+            again = again.with("--overwrite");
+        }
+        let advice = preview.expiry.advice();
+        parts.push(format!("left {items} {advice}, then run {again}"));
+        if tally.conflicts == 0 {
+            return Err(conflict(parts.concat()));
+        }
+    }
     let items = count(tally.conflicts, "item");
-    let mut parts = vec![format!("left {items} with later writes: see {file}")];
+    parts.push(format!("left {items} with later writes: see {file}"));
     if preview.may_choose_attributes() {
         let by_attribute = command.clone().with("--attribute").with("NAME");
         parts.push(format!(

@@ -1,27 +1,27 @@
-//! Reads the input of `undo` and `apply` as one checked line for each key.
+//! Reads the input of `undo` and `apply` as checked lines, and several exports in the order of their periods.
 //!
-//! A key may occur only once in a file or an export. The exports of successive periods are *folded*:
-//! a key's line has its first old image, and its last new one. The keys that were seen lie in a
-//! temporary database, so that memory does not grow with the input.
+//! A key may occur only once in a file or an export. The keys that were seen lie in a temporary
+//! database, so that memory does not grow with the input.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use indicatif::ProgressBar;
-use ring::digest::{Context, SHA256};
-use rusqlite::{Connection, OptionalExtension as _, params};
+use ring::digest::{SHA256, digest};
+use rusqlite::{Connection, params};
 use transfer::changes::{Changes, Export};
 
 use super::change::Change;
 use super::check::Checker;
-use super::plan::{read_line, unusable_copy};
+use super::plan::unusable_copy;
 use super::shown;
 use crate::failure::Failure;
 use crate::moment;
 use crate::output::units::grouped;
 
 /// Lines name the length of their list. This many different lengths are compared with the input.
-const MAX_LISTS: usize = 100;
+/// So many whole lists would have billions of lines.
+const MAX_LISTS: usize = 100_000;
 
 /// Why a line was not taken.
 pub(super) enum Stop {
@@ -32,7 +32,7 @@ pub(super) enum Stop {
 
 pub(super) type Take<'a> = dyn FnMut(Change) -> Result<(), Stop> + 'a;
 
-/// Passes each line to `take`. Returns the warnings about lines that are missing.
+/// Passes each line to `take`. Returns what says that lines are missing.
 pub(super) fn read(
     paths: &[PathBuf],
     checker: &Checker<'_>,
@@ -40,7 +40,6 @@ pub(super) fn read(
 ) -> Result<Vec<String>, Failure> {
     let inputs = find(paths, checker)?;
     let seen = Seen::new().map_err(|error| unusable_copy(&error))?;
-    let is_folded = inputs.len() > 1;
     let mut lists = Lists::default();
     let bar = ProgressBar::new_spinner().with_message("checking the input");
     for (number, input) in (0_u32..).zip(&inputs) {
@@ -50,10 +49,7 @@ pub(super) fn read(
                 .check(text, input.export.as_ref())
                 .map_err(Stop::Line)?;
             lists.add(line.list_length);
-            if is_folded {
-                return seen.fold(number, line.change, checker);
-            }
-            seen.add(number, &line.change, None)?;
+            seen.add(number, &line.change)?;
             take(line.change)
         };
         let mut other = None;
@@ -64,17 +60,11 @@ pub(super) fn read(
         });
         read.map_err(|error| other.unwrap_or_else(|| Failure::usage(error.message)))?;
     }
-    if is_folded {
-        seen.each_line(checker, take).map_err(|stop| match stop {
-            Stop::Line(problem) => Failure::usage(problem),
-            Stop::Other(failure) => failure,
-        })?;
-    }
     // A manifest has the number of its export's lines.
     if inputs.iter().all(|it| it.export.is_some()) {
         return Ok(Vec::new());
     }
-    Ok(lists.warnings())
+    Ok(lists.gaps())
 }
 
 /// The inputs, in the order of their periods.
@@ -120,7 +110,7 @@ impl Period {
         let refused = |problem| Failure::usage(format!("{name} {problem}"));
         let export = export.ok_or_else(|| {
             refused(
-                "is a file, which names no period: apply one file at a time, the earliest first",
+                "is a file, which names no period: take one file at a time, apply the earliest first, and undo the latest first",
             )
         })?;
         let time = |text: &Option<String>| {
@@ -143,7 +133,7 @@ impl Period {
             Err(format!("{both} are exports of different tables"))
         } else if self.export.view != next.export.view {
             Err(format!(
-                "{both} have different views: apply them one at a time"
+                "{both} have different views: take them one at a time"
             ))
         } else if self.to < next.from {
             Err(format!(
@@ -159,7 +149,7 @@ impl Period {
     }
 }
 
-/// The keys so far, each with the number of its last input, and with its line if that is folded.
+/// The keys so far, each with the number of its last input.
 struct Seen(Connection);
 
 impl Seen {
@@ -169,66 +159,46 @@ impl Seen {
         database.execute_batch(
             "PRAGMA journal_mode = OFF;
              BEGIN;
-             CREATE TABLE seen (key BLOB PRIMARY KEY, input INTEGER, line INTEGER) WITHOUT ROWID;
-             CREATE TABLE lines (id INTEGER PRIMARY KEY, text TEXT);",
+             CREATE TABLE seen (key BLOB PRIMARY KEY, input INTEGER) WITHOUT ROWID;",
         )?;
         Ok(Self(database))
     }
 
-    /// Fails if this input has had the key already. Returns the id of the key's line: that of an
-    /// earlier input, or else `line`.
-    fn add(&self, input: u32, change: &Change, line: Option<i64>) -> Result<Option<i64>, Stop> {
-        // Lists are in the order of the partition keys' hashes, so successive keys share a page.
-        let mut key = change.key.hash().0.to_be_bytes().to_vec();
-        let mut digest = Context::new(&SHA256);
-        digest.update(change.keys.as_bytes());
-        key.extend_from_slice(&digest.finish().as_ref()[..16]);
+    /// Fails if this input has had the key already.
+    fn add(&self, input: u32, change: &Change) -> Result<(), Stop> {
         let mut insert = self.0.prepare_cached(
-            "INSERT INTO seen VALUES (?1, ?2, ?3)
-             ON CONFLICT DO UPDATE SET input = ?2 WHERE input < ?2 RETURNING line",
+            "INSERT INTO seen VALUES (?1, ?2) ON CONFLICT DO UPDATE SET input = ?2 WHERE input < ?2",
         )?;
-        let added = insert.query_row(params![key, input, line], |row| row.get(0));
-        added.optional()?.ok_or_else(|| {
-            Stop::Line(format!(
+        if insert.execute(params![sorted_key(change), input])? == 0 {
+            return Err(Stop::Line(format!(
                 "the key {} occurs twice: take one period at a time, and undo the latest first",
                 change.shown_key()
-            ))
-        })
-    }
-
-    fn fold(&self, input: u32, mut change: Change, checker: &Checker<'_>) -> Result<(), Stop> {
-        let mut next_id = self
-            .0
-            .prepare_cached("SELECT coalesce(max(id), 0) + 1 FROM lines")?;
-        let id = self.add(
-            input,
-            &change,
-            Some(next_id.query_row([], |row| row.get(0))?),
-        )?;
-        let mut select = self
-            .0
-            .prepare_cached("SELECT text FROM lines WHERE id = ?1")?;
-        if let Some(earlier) = select
-            .query_row([id], |row| row.get::<_, String>(0))
-            .optional()?
-        {
-            change.old = read_line(&earlier, &checker.target.schema)
-                .map_err(Stop::Other)?
-                .old;
-        }
-        let mut store = self
-            .0
-            .prepare_cached("INSERT OR REPLACE INTO lines VALUES (?1, ?2)")?;
-        store.execute(params![id, change.line()])?;
-        Ok(())
-    }
-
-    fn each_line(&self, checker: &Checker<'_>, take: &mut Take<'_>) -> Result<(), Stop> {
-        let mut select = self.0.prepare("SELECT text FROM lines ORDER BY id")?;
-        for text in select.query_map([], |row| row.get::<_, String>(0))? {
-            take(read_line(&text?, &checker.target.schema).map_err(Stop::Other)?)?;
+            )));
         }
         Ok(())
+    }
+}
+
+/// Stands for a line's key in a database. Lists are in the order of the partition keys' hashes, so
+/// successive keys share a page.
+pub(super) fn sorted_key(change: &Change) -> Vec<u8> {
+    let mut key = change.key.hash().0.to_be_bytes().to_vec();
+    key.extend_from_slice(&digest(&SHA256, change.keys.as_bytes()).as_ref()[..16]);
+    key
+}
+
+impl From<Stop> for Failure {
+    fn from(stop: Stop) -> Self {
+        match stop {
+            Stop::Line(problem) => Self::usage(problem),
+            Stop::Other(failure) => failure,
+        }
+    }
+}
+
+impl From<Failure> for Stop {
+    fn from(failure: Failure) -> Self {
+        Self::Other(failure)
     }
 }
 
@@ -255,20 +225,21 @@ impl Lists {
         }
     }
 
-    fn warnings(&self) -> Vec<String> {
+    fn gaps(&self) -> Vec<String> {
         if !self.has_lines {
-            return vec![
-                "the input is empty: check that the command that wrote it has succeeded".to_owned(),
-            ];
+            return vec!["the input is empty".to_owned()];
         }
-        let cut = self.found.iter().filter(|(length, found)| found < length);
-        let warning = |(length, found): (&u64, &u64)| {
-            format!(
-                "the input has {} of {} lines: unless you have filtered the list, it was cut off",
-                grouped(*found),
-                grouped(*length)
-            )
+        let gap = |(&length, &found): (&u64, &u64)| {
+            // The input may join several lists of one length.
+            let whole = found.checked_next_multiple_of(length)?;
+            (found < whole).then(|| {
+                format!(
+                    "the input has {} of {} lines",
+                    grouped(found),
+                    grouped(whole)
+                )
+            })
         };
-        cut.map(warning).collect()
+        self.found.iter().filter_map(gap).collect()
     }
 }

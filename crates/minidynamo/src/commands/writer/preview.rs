@@ -1,13 +1,14 @@
 //! What the user must know about a plan before its first write.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamodb::replace::paths;
 use items::EncodedItem;
-use model::features::expires_at;
 
 use super::change::Change;
+use super::expiry::Expiry;
+use super::irreversible::Irreversible;
+use super::line_counts::{LineCounts, MAX_SHOWN_NAMES};
 use super::target::Target;
 use super::{Direction, Verb, shown};
 use crate::commands::changes::line::Counts;
@@ -15,24 +16,24 @@ use crate::moment;
 use crate::output::units::count;
 
 const EXAMPLES_OF_EACH_KIND: u64 = 2;
-/// Items may use data as the names of attributes, so only this many are counted.
-const MAX_COUNTED_ATTRIBUTES: usize = 1000;
-const MAX_SHOWN_ATTRIBUTES: usize = 20;
 
 #[derive(Debug)]
 pub(in crate::commands) struct Preview {
     verb: Verb,
     table: String,
-    /// The attribute of the table's TTL, if that is on.
-    expiry: Option<String>,
+    pub(super) expiry: Expiry,
     /// The lines of the plan.
     pub(in crate::commands) counts: Counts,
     /// For each attribute, the lines that change it. These need not be in the plan.
-    pub(super) attributes: BTreeMap<String, u64>,
+    pub(super) attributes: LineCounts,
     /// The lines that are not in the plan, because they change none of the chosen attributes.
     pub(in crate::commands) unaffected: u64,
-    /// The number of written items that TTL will delete at once.
+    /// The lines that write an expiry that has passed.
     pub(super) expired: u64,
+    /// The deleted items that `undo` won't bring back, because TTL may delete them at once.
+    expired_deletes: u64,
+    /// Only `bulk` has such lines.
+    pub(in crate::commands) irreversible: Irreversible,
     pub(in crate::commands) warnings: Vec<String>,
     /// A line of the plan, with paths if any has them.
     pub(super) sample: Option<Change>,
@@ -47,9 +48,11 @@ impl Preview {
             table: target.name.clone(),
             expiry: target.expiry.clone(),
             counts: Counts::default(),
-            attributes: BTreeMap::new(),
+            attributes: LineCounts::default(),
             unaffected: 0,
             expired: 0,
+            expired_deletes: 0,
+            irreversible: Irreversible::new(target.indexes.clone()),
             warnings: Vec::new(),
             sample: None,
             has_whole_updates: false,
@@ -59,11 +62,7 @@ impl Preview {
 
     pub(in crate::commands) fn count_attributes(&mut self, change: &Change) {
         for name in changed_attributes(change) {
-            if let Some(lines) = self.attributes.get_mut(name) {
-                *lines += 1;
-            } else if self.attributes.len() < MAX_COUNTED_ATTRIBUTES {
-                self.attributes.insert(name.to_owned(), 1);
-            }
+            self.attributes.add(name);
         }
     }
 
@@ -77,17 +76,14 @@ impl Preview {
         if self.sample.as_ref().is_none_or(is_better) {
             self.sample = Some(change.clone());
         }
+        if self.verb == Verb::Bulk {
+            self.irreversible.add(change);
+        }
         self.has_whole_updates |= change.is_update() && change.paths.is_none();
-        if let Some(attribute) = &self.expiry
-            && let Some(wanted) = change.wanted(direction)
-            && change
-                .paths
-                .as_ref()
-                .is_none_or(|all| all.iter().any(|it| it.attribute == *attribute))
-        {
-            let now = moment::now() / 1000;
-            self.expired +=
-                u64::from(expires_at(wanted, attribute, now).is_some_and(|it| it <= now));
+        let now = moment::now();
+        self.expired += u64::from(self.expiry.is_reached_by(change, direction, now));
+        if let (Verb::Undo, Some(old), None) = (self.verb, &change.old, &change.new) {
+            self.expired_deletes += u64::from(self.expiry.may_delete(old, now));
         }
     }
 
@@ -101,20 +97,6 @@ impl Preview {
         self.has_whole_updates
     }
 
-    /// Such as "price 200, stock 180", the most frequent first.
-    pub(super) fn changed_attributes(&self) -> String {
-        let mut all = Vec::from_iter(&self.attributes);
-        all.sort_by_key(|(_, lines)| Reverse(**lines));
-        let first = all.iter().take(MAX_SHOWN_ATTRIBUTES);
-        let mut parts: Vec<_> = first
-            .map(|(name, lines)| format!("{} {lines}", shown(name)))
-            .collect();
-        if all.len() > MAX_SHOWN_ATTRIBUTES {
-            parts.push("and more".to_owned());
-        }
-        parts.join(", ")
-    }
-
     pub(super) fn summary(&self) -> String {
         let verb = self.verb.present();
         let mut lines = vec![format!(
@@ -126,16 +108,8 @@ impl Preview {
         if others > 0 {
             lines.push(format!("  and {others} more"));
         }
-        if !self.attributes.is_empty() {
-            lines.push(format!(
-                "lines for each attribute: {}",
-                self.changed_attributes()
-            ));
-        }
-        if self.has_whole_updates && self.attributes.len() > 1 {
-            lines.push(format!(
-                "hint: this will {verb} all of these attributes: to keep the good writes, name the bad ones with --attribute"
-            ));
+        if let Some(attributes) = self.attributes.text() {
+            lines.push(format!("lines for each attribute: {attributes}"));
         }
         if self.unaffected > 0 {
             lines.push(match self.verb {
@@ -149,16 +123,25 @@ impl Preview {
                 ),
             });
         }
-        if self.expired > 0 {
+        if self.expired_deletes > 0 {
+            let items = count(self.expired_deletes, "deleted item");
+            lines.push(format!("this leaves {items} {}", self.expiry.advice()));
+        }
+        if self.expired > self.expired_deletes {
             let image = match self.verb.direction() {
                 Direction::Backward => "old image",
                 Direction::Forward => "new image",
             };
-            let images = count(self.expired, image);
+            let images = count(self.expired - self.expired_deletes, image);
             lines.push(format!(
                 "warning: TTL will delete {images} at once: to prevent that, turn TTL off first"
             ));
         }
+        lines.extend(
+            self.irreversible
+                .problem()
+                .map(|it| format!("warning: {it}")),
+        );
         lines.extend(self.warnings.iter().map(|it| format!("warning: {it}")));
         lines.join("\n")
     }
@@ -179,12 +162,12 @@ fn example(change: &Change, direction: Direction) -> String {
     let names: Vec<_> = match &change.paths {
         Some(chosen) => chosen
             .iter()
-            .take(MAX_SHOWN_ATTRIBUTES)
+            .take(MAX_SHOWN_NAMES)
             .map(paths::text)
             .collect(),
         None => changed_attributes(change)
             .into_iter()
-            .take(MAX_SHOWN_ATTRIBUTES)
+            .take(MAX_SHOWN_NAMES)
             .map(str::to_owned)
             .collect(),
     };

@@ -17,8 +17,14 @@ pub(in crate::commands) struct Tally {
     pub(in crate::commands) conflicts: u64,
     pub(in crate::commands) refused: u64,
     /// An earlier run has finished them.
-    pub(in crate::commands) skipped: u64,
+    skipped: u64,
+    /// An earlier run has finished them, but their items are as before it.
+    pub(super) held_back: u64,
     pub(in crate::commands) uncertain: u64,
+    /// TTL would have deleted them at once.
+    pub(super) expired: u64,
+    /// The keys of the first of those.
+    expired_keys: Vec<String>,
     /// Key and cause of the first refused items.
     refusals: Vec<String>,
     /// The keys of the first uncertain items.
@@ -30,7 +36,15 @@ impl Tally {
         match end {
             End::Written => self.written += 1,
             End::DoneAlready => self.done_already += 1,
+            End::FinishedEarlier => self.skipped += 1,
+            End::HeldBack => self.held_back += 1,
             End::Conflict => self.conflicts += 1,
+            End::Expired => {
+                self.expired += 1;
+                if self.expired_keys.len() < MAX_KEYS_SHOWN {
+                    self.expired_keys.push(change.shown_key());
+                }
+            }
             End::Refused(cause) => {
                 self.refused += 1;
                 if self.refusals.len() < MAX_KEYS_SHOWN {
@@ -49,7 +63,7 @@ impl Tally {
     }
 
     pub(super) fn total(&self) -> u64 {
-        let left = self.conflicts + self.refused + self.uncertain;
+        let left = self.conflicts + self.expired + self.refused + self.uncertain + self.held_back;
         self.written + self.done_already + self.skipped + left
     }
 
@@ -61,8 +75,10 @@ impl Tally {
         }
         parts.push(count(self.conflicts, "conflict"));
         let rare = [
+            (self.expired, "expired"),
             (self.refused, "refused"),
             (self.uncertain, "uncertain"),
+            (self.held_back, "held back"),
             (self.skipped, "finished by an earlier run"),
         ];
         let rare = rare.into_iter().filter(|(number, _)| *number > 0);
@@ -73,7 +89,8 @@ impl Tally {
     /// A line for each of the first items that need attention.
     pub(in crate::commands) fn remarks(&self) -> impl Iterator<Item = String> {
         let refused = self.refusals.iter().map(|it| format!("refused {it}"));
-        refused.chain(
+        let expired = self.expired_keys.iter().map(|it| format!("expired {it}"));
+        refused.chain(expired).chain(
             self.uncertain_keys
                 .iter()
                 .map(|it| format!("uncertain {it}")),
@@ -97,6 +114,7 @@ impl Tally {
             verb.past(): self.written,
             "done_already": self.done_already,
             "conflicts": self.conflicts,
+            "left_expired": self.expired,
             "refused": self.refused,
             "refusals": self.refusals,
             "conflicts_file": conflicts_file,

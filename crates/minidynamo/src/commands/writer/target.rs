@@ -1,25 +1,54 @@
 //! The table that the writer writes to.
 
 use client::Reason;
-use items::{KeyAttribute, KeySchema};
+use dynamodb::item_file;
+use dynamodb::json::Json;
+use items::{EncodedItem, KeySchema};
+use model::Index;
 use serde_json::{Value, json};
-use transfer::Schema;
 
-use crate::commands::Context;
+use super::change::{Change, add_item};
+use super::expiry::Expiry;
 use crate::commands::call::{Call, Operation};
+use crate::commands::{Context, left_out};
 use crate::failure::Failure;
 use crate::output;
+
+/// How many calls of [`Target::read_item`] may run at once.
+pub(in crate::commands) const MAX_READS: usize = 32;
 
 pub(in crate::commands) struct Target {
     /// As the user has given it.
     pub(in crate::commands) name: String,
     pub(in crate::commands) id: String,
     pub(in crate::commands) schema: KeySchema,
-    /// The attribute of its TTL, if that is on.
-    pub(in crate::commands) expiry: Option<String>,
+    pub(in crate::commands) expiry: Expiry,
+    /// Those that may have left items out.
+    pub(in crate::commands) indexes: Vec<Index>,
 }
 
 impl Target {
+    /// Reads the item of a line consistently.
+    pub(in crate::commands) async fn read_item(
+        &self,
+        context: &Context,
+        change: &Change,
+    ) -> Result<Option<EncodedItem>, Failure> {
+        let mut request = json!({ "TableName": self.name, "ConsistentRead": true }).to_string();
+        request.pop();
+        add_item(&mut request, "Key", Some(&change.keys));
+        request.push('}');
+        let request = item_file::with_exponents(request.as_bytes()).unwrap_or(request);
+        let call = Call::new(&context.client, Operation::GetItem, &request);
+        let response = call.repeated_for(context.admin_timeout).send().await;
+        let response = response.map_err(Failure::without_codes)?;
+        let item = Json::parse(&response).and_then(|response| {
+            let parse = |item| Ok(item_file::parse(item, &self.schema)?.1);
+            response.get("Item").map(parse).transpose()
+        });
+        item.map_err(|error| Failure::new(format!("can't read the router's answer: {error}")))
+    }
+
     pub(in crate::commands) async fn describe(
         context: &Context,
         name: &str,
@@ -34,28 +63,24 @@ impl Target {
                 "the router names no id or key of table {name}: upgrade it"
             ))
         };
-        let keys = Schema::of(table).keys.into_iter();
-        let mut keys = keys.map(|(name, kind)| KeyAttribute { name, kind });
         Ok(Self {
             name: name.to_owned(),
             id: table["TableId"].as_str().ok_or_else(incomplete)?.to_owned(),
-            schema: KeySchema {
-                partition: keys.next().ok_or_else(incomplete)?,
-                sort: keys.next(),
-            },
+            schema: left_out::key_schema(table).ok_or_else(incomplete)?,
+            indexes: left_out::indexes(table),
             expiry: expiry(context, &request).await?,
         })
     }
 }
 
-async fn expiry(context: &Context, request: &Value) -> Result<Option<String>, Failure> {
+async fn expiry(context: &Context, request: &Value) -> Result<Expiry, Failure> {
     let call = Call::new(&context.client, Operation::DescribeTimeToLive, request);
     let response = match call.repeated_for(context.admin_timeout).await {
         Err(failure) if failure.reason == Reason::PermissionDenied.as_str() => {
             output::remark(
                 "warning: this key may not call DescribeTimeToLive, so expired items are not counted",
             );
-            return Ok(None);
+            return Ok(Expiry::Unknown);
         }
         response => response.map_err(Failure::without_codes)?,
     };
@@ -67,5 +92,5 @@ async fn expiry(context: &Context, request: &Value) -> Result<Option<String>, Fa
     Ok(described["AttributeName"]
         .as_str()
         .filter(|_| is_on)
-        .map(str::to_owned))
+        .map_or(Expiry::Off, |name| Expiry::Attribute(name.to_owned())))
 }

@@ -8,10 +8,12 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use flate2::write::GzEncoder;
+use futures::FutureExt as _;
 use items::{KeyAttribute, KeySchema, Kind};
 use serde_json::{Value, json};
 
-use super::files::{FileOptions, read_plan};
+use super::expiry::Expiry;
+use super::files::FileOptions;
 use super::new_file::NewFile;
 use super::plan::Plan;
 use super::target::Target;
@@ -36,7 +38,8 @@ fn target() -> Target {
             partition,
             sort: None,
         },
-        expiry: Some("a".into()),
+        expiry: Expiry::Attribute("a".into()),
+        indexes: Vec::new(),
     }
 }
 
@@ -71,6 +74,17 @@ fn text_of(lines: &[Value]) -> String {
         .map(Value::to_string)
         .collect::<Vec<_>>()
         .join("\n")
+}
+
+/// The table is empty.
+fn read_plan(
+    verb: Verb,
+    inputs: &[PathBuf],
+    target: &Target,
+    options: &FileOptions,
+) -> Result<Plan, Failure> {
+    let plan = files::read_plan(verb, inputs, target, options, async |_| Ok(None));
+    plan.now_or_never().unwrap()
 }
 
 fn read_path(path: &Path) -> Result<Plan, Failure> {
@@ -140,7 +154,6 @@ fn each_form_of_a_file_gives_the_same_lines() {
     ] {
         assert_eq!(lines(read(content, None)), [line.as_str()]);
     }
-    assert!(lines(read("", None)).is_empty());
 }
 
 #[test]
@@ -214,6 +227,37 @@ fn the_summary_counts_what_ttl_will_delete_and_escapes_names() {
 }
 
 #[test]
+fn undo_leaves_a_deleted_item_that_ttl_may_delete_again() {
+    let past = crate::moment::now() / 1000 - 60;
+    let known = Expiry::Attribute("a".into());
+    for (verb, expiry, old, note) in [
+        (Verb::Undo, &known, format!("a={past}"), Some("would")),
+        (Verb::Undo, &known, format!("a={}", past + 3600), None),
+        (Verb::Undo, &known, format!("b={past}"), None),
+        (Verb::Undo, &Expiry::Off, format!("a={past}"), None),
+        (
+            Verb::Undo,
+            &Expiry::Unknown,
+            format!("b={past}"),
+            Some("might"),
+        ),
+        (Verb::Undo, &Expiry::Unknown, "b=5".to_owned(), None),
+        (Verb::Apply, &known, format!("a={past}"), None),
+    ] {
+        let mut target = target();
+        target.expiry = expiry.clone();
+        let mut preview = preview::Preview::new(verb, &target);
+        let line = change(1, &old, "-").to_string();
+        preview.add(&plan::read_line(&line, &target.schema).unwrap());
+        let summary = preview.summary();
+        let found = summary.split_once("this leaves 1 deleted item that TTL ");
+        let word = found.and_then(|(_, rest)| rest.split(' ').next());
+        assert_eq!(word, note, "{summary}");
+        assert!(!summary.contains("warning"), "{summary}");
+    }
+}
+
+#[test]
 fn the_file_of_conflicts_is_private_and_replaces_no_file() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("left.jsonl");
@@ -247,24 +291,39 @@ fn apply_refuses_a_line_that_has_lost_its_new_image() {
 }
 
 #[test]
-fn a_list_that_lacks_lines_gets_a_warning() {
+fn a_list_that_lacks_lines_needs_partial() {
     let of_list = |id, length: u32| {
         let mut line = change(id, "a=1", "a=2");
         line["Metadata"]["LineCount"] = json!({ "N": length.to_string() });
         line
     };
-    for (input, warning) in [
+    let partial = FileOptions {
+        partial: true,
+        ..FileOptions::default()
+    };
+    for (input, gap) in [
         (vec![of_list(1, 2), of_list(2, 2)], None),
         (vec![change(1, "a=1", "a=2")], None),
         (
             vec![of_list(1, 1), of_list(2, 3000)],
             Some("1 of 3,000 lines"),
         ),
+        (
+            vec![of_list(1, 2), of_list(2, 2), of_list(3, 2)],
+            Some("3 of 4 lines"),
+        ),
         (vec![], Some("the input is empty")),
     ] {
-        let plan = read(text_of(&input), None).unwrap();
-        assert_eq!(plan.preview.warnings.len(), usize::from(warning.is_some()));
-        assert!(plan.preview.summary().contains(warning.unwrap_or_default()));
+        for verb in [Verb::Undo, Verb::Apply] {
+            let plan = read_with(verb, text_of(&input), &FileOptions::default());
+            match gap {
+                Some(gap) => assert_refused(plan, gap),
+                None => assert_eq!(lines(plan).len(), input.len()),
+            }
+        }
+        let plan = read_with(Verb::Undo, text_of(&input), &partial).unwrap();
+        assert_eq!(plan.preview.counts.total(), input.len() as u64);
+        assert!(plan.preview.summary().contains(gap.unwrap_or_default()));
         // A file of conflicts is a list of its own.
         assert!(!lines(Ok(plan)).concat().contains("LineCount"));
     }

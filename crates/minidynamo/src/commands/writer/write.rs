@@ -17,6 +17,7 @@ use super::journal::{Journal, LineId};
 use super::new_file::NewFile;
 use super::plan::{Line, Plan};
 use super::progress::{Attempt, Caution, Course, Progress};
+use super::reread::BATCH_LINES;
 use super::tally::Tally;
 use super::target::Target;
 use super::{Options, Verb};
@@ -29,6 +30,8 @@ use crate::moment;
 const MAX_CALLS: usize = 128;
 /// For a statement that reads what it sets. A kill can leave this many lines uncertain.
 const MAX_CALLS_AT_MOST_ONCE: usize = 32;
+/// The finished lines whose items are being read. The items may have grown to any size.
+const MAX_READS: usize = 2 * BATCH_LINES;
 /// No call starts while the running ones have this much JSON.
 const MAX_BYTES: usize = 4 << 20;
 /// A round reads at most this many lines, so that it holds the journal briefly.
@@ -62,6 +65,8 @@ pub(in crate::commands) struct Writer<'a> {
 struct Room {
     calls: usize,
     max_calls: usize,
+    /// The calls that only read. `--rate` does not count them.
+    reads: usize,
     bytes: usize,
     /// The time between two calls.
     gap: Duration,
@@ -91,6 +96,16 @@ impl<'a> Writer<'a> {
         }
     }
 
+    /// The same writer without `--overwrite` and without a statement's conditions.
+    pub(super) fn plain(&self) -> Self {
+        Self {
+            overwrites: false,
+            statement: None,
+            is_stopping: self.is_stopping.clone(),
+            ..*self
+        }
+    }
+
     /// Learns the cluster's time from the dry run of a line. Fails if the router is too old for this plan.
     pub(in crate::commands) async fn prepare(&mut self, plan: &Plan) -> Result<(), Failure> {
         let first = plan
@@ -110,14 +125,15 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Goes on until all lines have ended, a call fails, or `interrupted` is ready. `conflicts` gets
-    /// the lines that were not written.
+    /// Goes on until all lines have ended, a call fails, or `interrupted` is ready. `held_back` gets
+    /// the finished lines whose items are as before, and `conflicts` the others that were not written.
     pub(in crate::commands) async fn run(
         &self,
         plan: &Plan,
         interrupted: impl Future<Output = Failure>,
         tally: &mut Tally,
         conflicts: &mut NewFile,
+        held_back: &mut NewFile,
     ) -> Result<(), Failure> {
         let mut interrupted = pin!(interrupted);
         let bar = wait::bar("items");
@@ -132,10 +148,11 @@ impl<'a> Writer<'a> {
                 room.release(call);
                 let failure = match end {
                     End::Failed(failure) => Some(failure.clone()),
-                    End::Conflict | End::Refused(_) | End::Uncertain => {
+                    End::Conflict | End::Expired | End::Refused(_) | End::Uncertain => {
                         conflicts.add(&call.left_line()).err()
                     }
-                    End::Written | End::DoneAlready => None,
+                    End::HeldBack => held_back.add(&call.text).err(),
+                    End::Written | End::DoneAlready | End::FinishedEarlier => None,
                 };
                 stop = stop.or(failure.map(|it| self.stop(it)));
                 tally.add(&call.change, end);
@@ -144,13 +161,20 @@ impl<'a> Writer<'a> {
                 ended
                     .drain(..)
                     .try_for_each(|(call, end)| self.note_end(&call, &end))?;
-                self.start(&mut lines, &mut room, tally)
+                self.start(&mut lines, &mut room)
             });
-            for mut call in started? {
-                calls.push(async move {
+            let (mut finished, unfinished): (Vec<_>, Vec<_>) =
+                started?.into_iter().partition(|it| it.finished.is_some());
+            while !finished.is_empty() {
+                let batch = finished.split_off(finished.len().saturating_sub(BATCH_LINES));
+                calls.push(self.reread(batch).boxed_local());
+            }
+            for mut call in unfinished {
+                let single = async move {
                     let end = self.call(&mut call).await;
-                    (call, end)
-                });
+                    vec![(call, end)]
+                };
+                calls.push(single.boxed_local());
             }
             bar.set_position(tally.total());
 
@@ -162,14 +186,14 @@ impl<'a> Writer<'a> {
             tokio::select! {
                 biased;
                 failure = &mut interrupted, if stop.is_none() => stop = Some(self.stop(failure)),
-                Some(first) = calls.next() => ended.push(first),
+                Some(first) = calls.next() => ended.extend(first),
                 () = room.until_free(), if may_start => {}
                 () = sleep_until(stop_by.unwrap_or_else(Instant::now)), if stop_by.is_some() => calls.clear(),
             }
             // The connection's task delivers the responses that have arrived meanwhile.
             tokio::task::yield_now().await;
             while let Some(Some(next)) = calls.next().now_or_never() {
-                ended.push(next);
+                ended.extend(next);
             }
         }
     }
@@ -185,7 +209,6 @@ impl<'a> Writer<'a> {
         &self,
         lines: &mut impl Iterator<Item = Result<Line, Failure>>,
         room: &mut Room,
-        tally: &mut Tally,
     ) -> Result<Vec<Call>, Failure> {
         let direction = self.verb.direction();
         let caution = self.caution();
@@ -199,26 +222,32 @@ impl<'a> Writer<'a> {
             };
             let id = LineId::of(&self.target.id, &change);
             let mut progress = self.journal.get(id)?;
-            if !self.ignores_journal && !progress.narrow(&mut change, direction) {
-                tally.skipped += 1;
-                continue;
-            }
+            let finished = progress.finished_part(&change, direction);
+            let finished = finished.filter(|_| !self.ignores_journal);
             let next = self.new_attempt();
-            let course = progress.course(&change, caution, next);
+            let course = if finished.is_none() || progress.narrow(&mut change, direction) {
+                progress.course(&change, caution, next)
+            } else {
+                progress.course_if_finished(caution)
+            };
+            let opposing = progress.opposing(next).filter(|_| !self.options.dry_run);
             let attempt = match course {
-                _ if self.options.dry_run => None,
+                // The journal keeps an opposing write until the call has stopped it.
+                _ if self.options.dry_run || opposing.is_some() => None,
                 Course::Write => {
-                    progress.begun = Some(next);
+                    progress.begin(next);
                     self.journal.put(id, &progress)?;
                     progress.begun
                 }
                 Course::Repeat(attempt) => Some(attempt),
-                Course::LookOnly | Course::LookFirst | Course::Uncertain => None,
+                Course::LookOnly | Course::LookFirst | Course::Uncertain | Course::Reread => None,
             };
             let call = Call {
                 id,
                 change,
                 text,
+                finished,
+                opposing,
                 course,
                 attempt,
                 is_in_doubt: attempt.is_some() && course != Course::Write,
@@ -232,21 +261,27 @@ impl<'a> Writer<'a> {
     fn note_end(&self, call: &Call, end: &End) -> Result<(), Failure> {
         let is_finished = matches!(end, End::Written | End::DoneAlready);
         let has_failed = call.attempt.is_some() && !call.is_in_doubt && *end != End::Uncertain;
-        if self.options.dry_run || !(is_finished || has_failed) {
+        let is_doubted = call.course == Course::Reread && *end == End::Uncertain;
+        if self.options.dry_run || !(is_finished || has_failed || is_doubted) {
             return Ok(());
         }
         self.journal.change(call.id, |progress: &mut Progress| {
             if is_finished {
                 progress.finish(&call.change, self.verb.direction());
-            }
-            // Another run may have begun the line meanwhile.
-            if is_finished || progress.begun == call.attempt {
+            } else if is_doubted {
+                // Without a scope, no run sends it.
+                progress.begun.get_or_insert(Attempt {
+                    scope: None,
+                    ..self.new_attempt()
+                });
+            } else if progress.begun == call.attempt {
+                // Otherwise another run has begun the line meanwhile.
                 progress.begun = None;
             }
         })
     }
 
-    fn caution(&self) -> Caution {
+    pub(super) fn caution(&self) -> Caution {
         match self.statement {
             Some(statement) if statement.reads_what_it_sets() => Caution::AtMostOnce,
             Some(_) => Caution::Exact,
@@ -279,6 +314,7 @@ impl Room {
                 Caution::AtMostOnce => MAX_CALLS_AT_MOST_ONCE,
                 _ => MAX_CALLS,
             },
+            reads: 0,
             bytes: 0,
             gap: rate.map_or(Duration::ZERO, |rate| Duration::from_secs(1) / rate),
             next_start: Instant::now(),
@@ -286,7 +322,7 @@ impl Room {
     }
 
     fn is_full(&self) -> bool {
-        self.calls >= self.max_calls || self.bytes >= MAX_BYTES
+        self.calls >= self.max_calls || self.reads >= MAX_READS || self.bytes >= MAX_BYTES
     }
 
     fn is_free(&self) -> bool {
@@ -304,14 +340,22 @@ impl Room {
     }
 
     fn take(&mut self, call: &Call) {
+        self.bytes += call.text.len();
+        if call.course == Course::Reread {
+            self.reads += 1;
+            return;
+        }
         let lost = self.next_start.elapsed().saturating_sub(MAX_BACKLOG);
         self.next_start += lost + self.gap;
         self.calls += 1;
-        self.bytes += call.text.len();
     }
 
     fn release(&mut self, call: &Call) {
-        self.calls -= 1;
         self.bytes -= call.text.len();
+        if call.course == Course::Reread {
+            self.reads -= 1;
+        } else {
+            self.calls -= 1;
+        }
     }
 }

@@ -116,6 +116,161 @@ async fn an_unfinished_plan_is_continued_abandoned_or_made_anew() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_plan_replaces_its_file_and_its_conflicts_are_retried_once() {
+    let site = Site::start().await;
+    let sql = async |statement: &str| {
+        let request = json!({ "Statement": statement });
+        call(&site.client, "ExecuteStatement", request).await;
+    };
+    let add = ["update-table", "orders", "--add-index=tags", "--key=tag:S"];
+    site.run(&add, 0).await;
+    for id in 0..3 {
+        sql(&format!("UPDATE orders SET label = 1 WHERE id = {id}")).await;
+    }
+    let statement = "UPDATE orders SET n = n + 1, tag = if_not_exists(label, 'none')";
+    let first = ["bulk", statement, "--file=all.jsonl", "--yes"];
+    let child = spawn(&site.directory, &site.routers, &first);
+    let output = Output::from(child.wait_with_output().await.unwrap());
+    assert_eq!(output.code, 1, "{output:?}");
+    let remark: Value = serde_json::from_str(output.stderr.lines().next().unwrap()).unwrap();
+    let plan = remark["plan"].as_str().unwrap();
+    let retry = ["bulk", "--retry-conflicts", plan, "--yes"];
+    site.run(&retry, 2).await;
+
+    // Two refused items become conflicts, and a written one becomes uncertain.
+    sql("UPDATE orders SET label = 'a' WHERE id = 0").await;
+    sql("UPDATE orders SET label = 'b' WHERE id = 1").await;
+    sql("UPDATE orders SET n = 0 WHERE id = 9").await;
+    let drop = ["update-table", "orders", "--delete-index=tags", "--yes"];
+    site.run(&drop, 0).await;
+    eventually("the index is gone", WITHIN, || async {
+        let table = call(&site.client, "DescribeTable", json!({})).await;
+        let is_gone = table["Table"]["GlobalSecondaryIndexes"].is_null();
+        is_gone.then_some(()).ok_or("it is there")
+    })
+    .await;
+    let ended = site.run(&["bulk", "--continue", plan, "--yes"], 4).await;
+    assert_eq!([&ended["conflicts"], &ended["uncertain"]], [2, 1]);
+    assert_eq!(
+        [&ended["file"], &ended["conflicts_file"]],
+        ["all.jsonl", "orders-conflicts.jsonl"]
+    );
+    let written = fs::read_to_string(site.directory.path().join("all.jsonl")).unwrap();
+    assert_eq!(written.lines().count(), ROWS - 2);
+
+    for _ in 0..2 {
+        site.run(&retry, 4).await;
+        assert_eq!(site.values().await, [(0, 1), (1, ROWS - 1)].into());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_expired_item_comes_back_only_once_ttl_is_off() {
+    let site = Site::start().await;
+    let past = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() - 60;
+    let expire = format!("UPDATE orders SET expires = {past} WHERE id = 1");
+    site.run(&["bulk", &expire, "--yes"], 0).await;
+    let delete = ["bulk", "DELETE FROM orders WHERE id IN [1, 2]", "--yes"];
+    let deleted = site.run(&delete, 0).await;
+    let file = deleted["file"].as_str().unwrap();
+    site.run(&["update-table", "orders", "--ttl=expires"], 0)
+        .await;
+
+    let first = site.run(&["undo", "orders", file, "--yes"], 4).await;
+    assert_eq!([&first["undone"], &first["left_expired"]], [1, 1]);
+    let left = first["conflicts_file"].as_str().unwrap();
+    site.run(&["undo", "orders", left, "--yes", "--overwrite"], 4)
+        .await;
+    assert_eq!(site.values().await[&0], ROWS - 1);
+
+    site.run(&["update-table", "orders", "--no-ttl"], 0).await;
+    site.run(&["undo", "orders", left, "--yes"], 0).await;
+    assert_eq!(site.values().await[&0], ROWS);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn bulk_needs_a_flag_to_lose_a_value_that_an_index_has_left_out() {
+    let site = Site::start().await;
+    let no_phone = "UPDATE orders SET phone = NULL WHERE id IN [1, 2]";
+    site.run(&["bulk", no_phone, "--yes"], 0).await;
+    let add = [
+        "update-table",
+        "orders",
+        "--add-index=phones",
+        "--key=phone:S",
+    ];
+    assert_eq!(site.run(&add, 0).await["left_out"], 2);
+    let list = ["scan", "orders", "--left-out-of=phones", "--limit=1"];
+    assert_eq!(site.run(&list, 0).await["phone"]["NULL"], true);
+
+    let raised = site.run(&["bulk", RAISE, "--yes"], 0).await;
+    let file = raised["file"].as_str().unwrap();
+    site.run(&["undo", "orders", file, "--whole-items", "--yes"], 0)
+        .await;
+    let delete = "DELETE FROM orders WHERE id < 5";
+    for statement in [
+        delete,
+        "UPDATE orders REMOVE phone",
+        "UPDATE orders SET phone = '1'",
+    ] {
+        site.run(&["bulk", statement, "--yes"], 2).await;
+    }
+    assert_eq!(site.values().await, [(0, ROWS)].into());
+
+    let deleted = site
+        .run(&["bulk", delete, "--allow-irreversible", "--yes"], 0)
+        .await;
+    let undo = ["undo", "orders", deleted["file"].as_str().unwrap(), "--yes"];
+    assert_eq!(site.run(&undo, 1).await["refused"], 2);
+    site.run(
+        &["update-table", "orders", "--delete-index=phones", "--yes"],
+        0,
+    )
+    .await;
+    eventually("the index is gone", WITHIN, || async {
+        let table = call(&site.client, "DescribeTable", json!({})).await;
+        let is_gone = table["Table"]["GlobalSecondaryIndexes"].is_null();
+        is_gone.then_some(()).ok_or("it is there")
+    })
+    .await;
+    site.run(&undo, 0).await;
+    assert_eq!(site.values().await, [(0, ROWS)].into());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_map_with_more_changes_than_a_request_can_list_is_undone_by_member() {
+    let site = Site::start().await;
+    let image = |value: &str, later: &str| {
+        let members = (0..5000).map(|it| (it.to_string(), json!({ "N": value })));
+        let mut item = key(1);
+        item["m"]["M"] = members.collect();
+        item["m"]["M"]["later"] = json!({ "N": later });
+        item
+    };
+    call(&site.client, "PutItem", json!({ "Item": image("1", "7") })).await;
+    let table = call(&site.client, "DescribeTable", json!({})).await;
+    let line = json!({
+        "Metadata": {
+            "TableId": { "S": table["Table"]["TableId"] },
+            "TableName": { "S": "orders" },
+            "View": { "S": "NEW_AND_OLD_IMAGES" },
+        },
+        "Keys": key(1), "OldImage": image("0", "0"), "NewImage": image("1", "0"),
+    });
+    fs::write(site.directory.path().join("wide.jsonl"), line.to_string()).unwrap();
+    site.run(
+        &["undo", "orders", "wide.jsonl", "--all-attributes", "--yes"],
+        0,
+    )
+    .await;
+    let read = json!({ "Key": key(1), "ConsistentRead": true });
+    assert_eq!(
+        call(&site.client, "GetItem", read).await["Item"],
+        image("0", "7")
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_journal_that_is_damaged_or_gone_is_not_taken_for_an_empty_one() {
     let site = Site::start().await;
     let plan = site.interrupt().await;

@@ -19,13 +19,16 @@ fn input() -> String {
     ])
 }
 
-/// `*` stands for `--all-attributes`.
+/// `*` stands for `--all-attributes`, and no name for `--whole-items`.
 fn plan(named: &[&str]) -> Result<Plan, Failure> {
-    let all_attributes = named == ["*"];
-    let named = named.iter().filter(|_| !all_attributes);
+    let paths = named.iter().filter(|it| **it != "*");
+    let choice = choice::ChoiceFlags {
+        attributes: paths.map(|it| (*it).to_owned()).collect(),
+        all_attributes: named == ["*"],
+        whole_items: named.is_empty(),
+    };
     let options = FileOptions {
-        attributes: named.map(|it| (*it).to_owned()).collect(),
-        all_attributes,
+        choice,
         ..FileOptions::default()
     };
     read_with(Verb::Undo, input(), &options)
@@ -34,7 +37,7 @@ fn plan(named: &[&str]) -> Result<Plan, Failure> {
 #[test]
 fn each_line_gets_the_chosen_paths_that_differ() {
     for (named, expected, left_out) in [
-        (&[][..], &["whole", "whole", "whole", "price"][..], 0),
+        (&[][..], &["whole"; 4][..], 0),
         (&["price"], &["price", "price"], 2),
         (&["stock"], &["stock", "stock", "stock"], 1),
         (&["m.a", "m", "n.c"], &["m", "n.c"], 2),
@@ -54,6 +57,10 @@ fn each_line_gets_the_chosen_paths_that_differ() {
             });
         assert_eq!(chosen.collect::<Vec<_>>(), expected, "{named:?}");
         assert_eq!(plan.preview.unaffected, left_out, "{named:?}");
+
+        // A file of conflicts has these lines, and means the same without a flag.
+        let saved = lines(Ok(plan));
+        assert_eq!(lines(read(saved.join("\n"), None)), saved, "{named:?}");
     }
 }
 
@@ -73,10 +80,79 @@ fn a_key_and_a_path_that_differs_in_no_line_are_refused() {
 }
 
 #[test]
-fn the_preview_names_the_flag_only_if_whole_items_would_be_written() {
-    for (named, has_hint) in [(&[][..], true), (&["price"], false)] {
-        let summary = plan(named).unwrap().preview.summary();
-        assert!(summary.contains("stock 3, price 2, m 1, n 1"), "{summary}");
-        assert_eq!(summary.contains("--attribute"), has_hint, "{summary}");
+fn undo_needs_a_choice_if_the_lines_differ_in_several_paths() {
+    let long = "x".repeat(300);
+    let (long_old, long_new) = (format!("{long}a=1"), format!("{long}b=1"));
+    let price = ("price=1 stock=1", "price=0 stock=1");
+    let insert = ("-", "price=1 stock=1");
+    let delete = ("price=1 stock=1", "-");
+    for (images, listed) in [
+        (&[price, price][..], None),
+        (&[insert, insert], None),
+        (&[delete, delete], None),
+        (&[("m.a=1 m.b=1", "m.a=0 m.b=1")], None),
+        (&[("", "m.a=1 m.b=1")], None),
+        (&[price, ("price=1", "price=1")], None),
+        (
+            &[price, ("price=1 stock=1", "price=0 stock=0")],
+            Some("(price 2, stock 1): name each bad path with --attribute"),
+        ),
+        (&[price, ("b=1", "b=2")], Some("(b 1, price 1)")),
+        (&[("m.a=1 m.b=1", "m.a=0 m.b=0")], Some("(m.a 1, m.b 1)")),
+        (&[(&long_old, &long_new)], Some("x… 2)")),
+        (&[price, insert], Some("(price 1, 1 insert)")),
+        (&[price, delete, delete], Some("(price 1, 2 deletes)")),
+        (&[insert, delete], Some("(1 insert, 1 delete): filter")),
+    ] {
+        let changes = (1..)
+            .zip(images)
+            .map(|(id, (old, new))| change(id, old, new));
+        let input = text_of(&changes.collect::<Vec<_>>());
+        match listed {
+            Some(listed) => assert_refused(read(&input, None), listed),
+            None => assert!(read(&input, None).is_ok(), "{images:?}"),
+        }
+        assert!(read_with(Verb::Apply, &input, &FileOptions::default()).is_ok());
     }
+}
+
+#[test]
+fn a_cut_list_with_several_paths_gets_one_error_with_both_causes() {
+    let mut line = change(1, "price=1 stock=1", "price=0 stock=0");
+    line["Metadata"]["LineCount"] = json!({ "N": "2" });
+    for flag in ["--partial", "--attribute"] {
+        assert_refused(read(line.to_string(), None), flag);
+    }
+}
+
+/// A line whose map `m` differs in more members than a request can list, and their paths.
+fn wide() -> (Value, Vec<String>) {
+    let members: Vec<_> = (0..=paths::MAX_PATHS).map(|it| format!("m.{it}")).collect();
+    let image = |value| members.join(&format!("={value} ")) + &format!("={value}");
+    (change(1, &image(1), &image(0)), members)
+}
+
+#[test]
+fn a_wide_line_has_several_paths_and_names_them_by_their_attribute() {
+    let (mut line, members) = wide();
+    assert_refused(read(line.to_string(), None), "m.0 1, m.1 1");
+    let mut all = FileOptions::default();
+    all.choice.all_attributes = true;
+    let saved = lines(read_with(Verb::Undo, line.to_string(), &all));
+    assert!(saved[0].contains(r#""Paths":{"L":[{"S":"m"}]}"#));
+
+    // 0.7.0 has listed them all in its files of conflicts.
+    line["Metadata"]["Paths"]["L"] = members.iter().map(|it| json!({ "S": it })).collect();
+    assert_eq!(lines(read(line.to_string(), None)), saved);
+    line["Metadata"]["Paths"]["L"][0] = json!({ "S": "m.1" });
+    assert_refused(read(line.to_string(), None), "not all that differ");
+}
+
+#[test]
+fn the_journal_holds_a_wide_attribute_back_once_a_path_in_it_is_finished() {
+    let mut line = plan::read_line(&wide().0.to_string(), &target().schema).unwrap();
+    line.paths = Some(vec![paths::parse("m.7").unwrap()]);
+    let mut progress = progress::Progress::default();
+    progress.finish(&line, Direction::Backward);
+    assert!(!progress.narrow(&mut line, Direction::Backward));
 }

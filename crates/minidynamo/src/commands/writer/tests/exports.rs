@@ -1,9 +1,13 @@
 //! Incremental exports as the input.
 
+use items::EncodedItem;
 use model::job::ExportOptions;
 use transfer::changes::{BOTH_IMAGES, NEW_IMAGE};
 use transfer::s3::{DataFile, SUMMARY};
 
+use super::super::change::Change;
+use super::super::journal::LineId;
+use super::super::plan::read_line;
 use super::*;
 
 /// Writes an export whose period is between these hours. Returns its folder.
@@ -45,43 +49,92 @@ fn apply(inputs: &[&PathBuf], overwrite: bool) -> Result<Plan, Failure> {
     read_plan(Verb::Apply, &inputs, &target(), &options)
 }
 
+/// The line that a key with these images gets, if its item is `present`.
+fn folded(verb: Verb, images: &[&str], present: &str, options: &FileOptions) -> Option<Change> {
+    let bucket = tempfile::tempdir().unwrap();
+    let export = |(hour, pair): (u32, &[&str])| {
+        let changes = [change(1, pair[0], pair[1])];
+        export(bucket.path(), [hour, hour + 1], BOTH_IMAGES, &changes)
+    };
+    let mut inputs: Vec<_> = (1..).zip(images.windows(2)).map(export).collect();
+    inputs.reverse();
+    let read_item = async |_: &Change| Ok(item(present));
+    let plan = files::read_plan(verb, &inputs, &target(), options, read_item).now_or_never();
+    let plan = plan.unwrap().unwrap();
+    plan.lines().unwrap().next().map(|it| it.unwrap().change)
+}
+
+fn item(text: &str) -> Option<EncodedItem> {
+    let line = change(1, text, "-").to_string();
+    read_line(&line, &target().schema).unwrap().old
+}
+
 #[test]
-fn exports_are_folded_into_the_first_old_image_and_the_last_new_one() {
+fn a_folded_line_starts_from_the_image_that_its_item_has() {
+    let mut options = FileOptions::default();
+    options.choice.whole_items = true;
+    for (images, present, start) in [
+        (&["a=1", "a=2", "a=3", "a=4"][..], "a=1", "a=1"),
+        (&["a=1", "a=2", "a=3", "a=4"], "a=3", "a=3"),
+        (&["a=1", "a=2", "a=3", "a=4"], "a=4", "a=1"),
+        (&["a=1", "a=2", "a=3", "a=4"], "a=3 b=1", "a=1"),
+        (&["a=0", "a=1", "a=0"], "a=1", "a=1"),
+        (&["a=0", "a=1", "a=0"], "a=7", "a=1"),
+        (&["-", "a=1", "-"], "a=1", "a=1"),
+        (&["-", "a=1", "-"], "a=7", "a=1"),
+        (&["a=1", "-", "a=2"], "-", "-"),
+    ] {
+        let reversed: Vec<_> = images.iter().rev().copied().collect();
+        let wanted = reversed[0];
+        for (verb, images) in [(Verb::Apply, images), (Verb::Undo, &reversed)] {
+            let line = folded(verb, images, present, &options).unwrap();
+            let direction = verb.direction();
+            let found =
+                [line.expected(direction), line.wanted(direction)].map(Option::<&_>::cloned);
+            assert_eq!(found, [start, wanted].map(item), "{images:?} {present}");
+
+            // The journal knows it by its first and its last image.
+            let ends = change(1, images[0], images[images.len() - 1]).to_string();
+            let ends = read_line(&ends, &target().schema).unwrap();
+            assert_eq!(LineId::of("ours", &line), LineId::of("ours", &ends));
+        }
+    }
+    assert!(folded(Verb::Apply, &["a=1"; 3], "a=7", &options).is_none());
+}
+
+#[test]
+fn by_attribute_each_path_starts_from_the_value_that_it_has() {
+    let three = ["a=1 m.x=1 m.y=1", "a=2 m.x=2 m.y=2", "a=3 m.x=3 m.y=3"];
+    for (named, images, present, start) in [
+        (None, three, "a=2 m.x=1 m.y=2 m.z=9 b=9", "a=2 m.x=1 m.y=2"),
+        (None, three, "a=9 m.x=2 m.y=9", "a=1 m.x=2 m.y=1"),
+        (None, ["", "a=1", ""], "a=1 b=9", "a=1"),
+        (None, ["-", "a=1", "a=2"], "a=1 b=9", "-"),
+        (Some("a"), ["-", "a=1", "a=2"], "a=1 b=9", "a=1"),
+        (Some("a"), ["a=0", "a=1", "a=0 b=1"], "a=1", "a=1"),
+    ] {
+        let mut options = FileOptions::default();
+        options.choice.attributes.extend(named.map(str::to_owned));
+        options.choice.all_attributes = named.is_none();
+        let line = folded(Verb::Apply, &images, present, &options).unwrap();
+        assert_eq!(line.old, item(start), "{images:?} {present}");
+    }
+
+    // An attribute that came and went is not misspelt.
+    let mut options = FileOptions::default();
+    options.choice.attributes.push("a".to_owned());
+    assert!(folded(Verb::Apply, &["", "a=1", "b=1"], "", &options).is_none());
+}
+
+#[test]
+fn each_of_several_exports_has_a_key_once() {
     let bucket = tempfile::tempdir().unwrap();
     let export = |hours, changes: &[Value]| export(bucket.path(), hours, BOTH_IMAGES, changes);
-    let first = export(
-        [1, 2],
-        &[
-            change(1, "a=1", "a=2"),
-            change(2, "-", "a=1"),
-            change(3, "a=1", "-"),
-        ],
-    );
-    let second = export(
-        [2, 3],
-        &[
-            change(2, "a=1", "-"),
-            change(4, "-", "-"),
-            change(5, "a=1", "a=2"),
-        ],
-    );
-    let third = export(
-        [3, 4],
-        &[
-            change(1, "a=2", "a=3"),
-            change(3, "-", "a=7"),
-            change(5, "a=2", "a=1"),
-        ],
-    );
-    let folded = lines(apply(&[&third, &first, &second], false));
-    let folded: Vec<_> = folded
-        .iter()
-        .map(|it| serde_json::from_str::<Value>(it).unwrap())
-        .collect();
-    assert_eq!(folded, [change(1, "a=1", "a=3"), change(3, "a=1", "a=7")]);
-
-    let twice = export([4, 5], &[change(1, "a=3", "a=4"), change(1, "a=4", "a=5")]);
-    assert_refused(apply(&[&third, &twice], false), "occurs twice");
+    let first = export([1, 2], &[change(1, "a=1", "a=2")]);
+    let second = export([2, 3], &[change(2, "-", "a=1"), change(3, "-", "-")]);
+    assert_eq!(lines(apply(&[&first, &second], false)).len(), 2);
+    let twice = export([2, 3], &[change(1, "a=2", "a=3"), change(1, "a=3", "a=4")]);
+    assert_refused(apply(&[&first, &twice], false), "occurs twice");
 }
 
 #[test]
@@ -127,7 +180,7 @@ fn without_old_images_only_whole_items_are_overwritten() {
         ..FileOptions::default()
     };
     assert_eq!(lines(read_with(Verb::Apply, &saved, &options)).len(), 2);
-    options.all_attributes = true;
+    options.choice.all_attributes = true;
     assert_refused(read_with(Verb::Apply, &saved, &options), "only whole items");
 }
 
