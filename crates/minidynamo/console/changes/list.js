@@ -6,11 +6,11 @@ import { keyNames } from "../items/requests.js";
 import { TYPES, keysFirst, preview, typeOf } from "../items/values.js";
 import { commandBlock, commandLine } from "../shell.js";
 import { utc } from "../time.js";
-import { Row } from "./row.js";
+import { Row, needChoice } from "./row.js";
 import { askToUndo, extent } from "./undo.js";
 
 /** @type {Record<string, "good" | "first" | "warning" | "bad">} */
-const TONES = { inserted: "good", updated: "first", deleted: "bad", undone: "good", "done already": "good", conflict: "warning", refused: "bad", "not known": "bad" };
+const TONES = { inserted: "good", updated: "first", deleted: "bad", undone: "good", "done already": "good", conflict: "warning", expired: "warning", refused: "bad", "not known": "bad" };
 const MOST_PATHS = 50;
 /** Of one row. */
 const MOST_DIFFERENCES = 8;
@@ -52,6 +52,8 @@ export class ChangeList {
   element = h("div", { class: "stack" });
   /** @type {import("./row.js").Choice} */
   #choice = new Set();
+  /** It excludes a choice of attributes. */
+  #wholeItems = checkbox("Whole items");
   /** @type {Set<Row>} */
   #selected = new Set();
   /** @type {Map<Row, HTMLInputElement>} Those of the rows that show. */
@@ -65,6 +67,8 @@ export class ChangeList {
   #table;
   #period;
   #rows;
+  /** Whether the period's changes may be of several kinds. */
+  #isMixed;
 
   /**
    * @param {import("../api.js").Table} table
@@ -74,6 +78,7 @@ export class ChangeList {
     this.#table = table;
     this.#period = ["--from", utc(from), "--until", utc(until)];
     this.#rows = changes.map((change) => new Row(table, change)).sort((a, b) => compare(this.#label(a), this.#label(b)));
+    this.#isMixed = !isWhole || needChoice(this.#rows);
     const kinds = ["updated", "inserted", "deleted"].map((kind) => `${number(this.#rows.filter((row) => row.kind === kind).length)} ${kind}`);
     const summary = `${isWhole ? "" : "The first "}${count(changes.length, "changed item")}: ${kinds.join(", ")}`;
     const cut = h("p", { class: "notice warning" }, h("strong", {}, "The period has more changes than a page can hold."), " The counts and the rows below are only a part. These commands cover all:");
@@ -90,17 +95,28 @@ export class ChangeList {
 
   #pathChoice() {
     const counts = countPaths(this.#rows);
-    const chips = counts.slice(0, MOST_PATHS).map(([path, items]) => {
-      const { element, box } = checkbox([h("span", { class: "value" }, preview({ S: path }, 60)), " ", h("strong", {}, number(items))]);
-      box.onchange = () => {
-        this.#choice[box.checked ? "add" : "delete"](path);
+    const options = counts.slice(0, MOST_PATHS).map(([path, items]) => {
+      const option = checkbox([h("span", { class: "value" }, preview({ S: path }, 60)), " ", h("strong", {}, number(items))]);
+      option.box.onchange = () => {
+        this.#choice[option.box.checked ? "add" : "delete"](path);
+        this.#wholeItems.box.checked = false;
         this.#render();
       };
-      return h("li", {}, element);
+      return option;
     });
+    this.#wholeItems.box.onchange = () => {
+      for (const { box } of options) box.checked = false;
+      this.#choice.clear();
+      this.#render();
+    };
+    const chips = options.length > 0 && h("ul", { class: "chips", "aria-label": "Changed attributes" }, options.map((it) => h("li", {}, it.element)));
     const omitted = counts.length > MOST_PATHS && ` The list omits ${count(counts.length - MOST_PATHS, "rarer attribute")}.`;
-    const hint = h("p", { class: "hint" }, "Choose attributes to undo only those, and to keep other writes to the same items. Otherwise an undo takes whole items back.", omitted);
-    return chips.length > 0 && [h("ul", { class: "chips", "aria-label": "Changed attributes" }, chips), hint];
+    const hint = chips && h("p", { class: "hint" }, "Choose attributes to undo only those. An undo of whole items also takes back their good writes in the period.", omitted);
+    return [chips, this.#wholeItems.element, hint];
+  }
+
+  get #hasChosen() {
+    return this.#choice.size > 0 || this.#wholeItems.box.checked;
   }
 
   /** The rows that the user can select. */
@@ -134,10 +150,19 @@ export class ChangeList {
     this.#boxes.clear();
     show(this.#grid, dataTable("Changed items", ["Key", "Change", "Old and new values"], shown.map((row) => this.#cells(row))));
     this.#grid.querySelector("thead th")?.prepend(this.#all);
-    const name = this.#table.TableName;
-    const attributes = [...this.#choice].flatMap((path) => ["--attribute", path]);
-    show(this.#commands, commandBlock(commandLine("changes", [name], [...this.#period, "--file", "bad.jsonl"]), commandLine("undo", [name, "bad.jsonl"], attributes)));
+    this.#renderCommands();
     this.#renderSelection();
+  }
+
+  #renderCommands() {
+    const name = this.#table.TableName;
+    const changes = commandLine("changes", [name], [...this.#period, "--file", "bad.jsonl"]);
+    if (this.#isMixed && !this.#hasChosen) {
+      show(this.#commands, [commandBlock(changes), h("p", { class: "hint" }, "Choose attributes or whole items to get the command that undoes them.")]);
+      return;
+    }
+    const flags = this.#wholeItems.box.checked ? ["--whole-items"] : [...this.#choice].flatMap((path) => ["--attribute", path]);
+    show(this.#commands, commandBlock(changes, commandLine("undo", [name, "bad.jsonl"], flags)));
   }
 
   #renderSelection() {
@@ -153,6 +178,7 @@ export class ChangeList {
       this.#render();
     };
     const undo = button(`Undo ${extent(this.#choice, rows.length)}`, () => askToUndo(rows, new Set(this.#choice), changed), { class: "small destroys" });
-    patch(this.#bar, this.#report?.cloneNode(true), rows.length > 0 && h("div", { class: "row" }, h("strong", {}, `${number(rows.length)} selected`), undo));
+    const action = this.#hasChosen || !needChoice(rows) ? undo : h("span", {}, "These rows have several kinds of change, and some may be good. Choose the bad attributes above, or whole items.");
+    patch(this.#bar, this.#report?.cloneNode(true), rows.length > 0 && h("div", { class: "row" }, h("strong", {}, `${number(rows.length)} selected`), action));
   }
 }

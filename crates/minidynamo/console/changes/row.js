@@ -8,7 +8,7 @@ import { withRetries } from "../work.js";
 import { differencesOf, segment } from "./differences.js";
 
 /** @typedef {import("../api.js").Table} Table */
-/** @typedef {"ready" | "undone" | "done already" | "conflict" | "refused" | "not known"} Outcome A dry run ends with "ready" if it would write. */
+/** @typedef {"ready" | "undone" | "done already" | "conflict" | "expired" | "refused" | "not known"} Outcome A dry run ends with "ready" if it would write. */
 /** @typedef {Set<string>} Choice The paths to undo. If there are none, whole items are undone. */
 
 /** These errors may concern a single item. Any other one ends an undo. */
@@ -17,6 +17,15 @@ const OF_ONE_ITEM = ["CONDITION_FAILED", "CORRUPTION", "INVALID_REQUEST", "PERMI
 const UNCERTAIN = ["OUTCOME_UNKNOWN", "ROUTER_UNAVAILABLE", "FAILED"];
 const MOST_NAMED = 3;
 const FIVE_YEARS = 5 * 365 * 24 * 3600;
+
+/**
+ * Whether the rows differ in more than one path, so that only the user knows what was bad. Inserts count as one path, and so do deletes.
+ * @param {Row[]} rows
+ */
+export function needChoice(rows) {
+  const changes = rows.flatMap((row) => (row.kind === "updated" ? row.differences.map((it) => `updated ${it.path}`) : [row.kind]));
+  return new Set(changes).size > 1;
+}
 
 export class Row {
   /** @type {Outcome | undefined} That of the last attempt. */
@@ -65,6 +74,17 @@ export class Row {
     const isWritten = choice.size === 0 || this.pathsOf(choice).includes(segment(attribute));
     const age = Date.now() / 1000 - Number(this.#change.OldImage?.[attribute]?.N);
     return isWritten && age >= 0 && age < FIVE_YEARS;
+  }
+
+  /**
+   * After a dry run, leaves a deleted item that the time to live may delete again at once.
+   * @param {string} [attribute] That of the time to live, empty if it is off. If it is not known, any attribute may be it.
+   */
+  leaveIfExpired(attribute) {
+    if (this.kind !== "deleted" || this.outcome !== "ready") return;
+    const names = attribute === undefined ? Object.keys(this.#change.OldImage ?? {}) : [attribute];
+    if (!names.some((name) => this.expiresAtOnce(new Set(), name))) return;
+    this.#note("expired", attribute ? "The time to live would delete it at once. Turn that off first." : "The time to live might delete it at once, and the page could not read that setting.");
   }
 
   /** @param {Choice} choice */

@@ -61,6 +61,7 @@ function previewOf(rows, choice) {
     effects.some(Boolean) && h("ul", { class: "keys" }, effects.map((text) => text && h("li", {}, text))),
     leftAlone("Conflicts, which stay as they are", having(rows, "conflict")),
     choice.size === 0 && having(rows, "conflict").some((row) => row.kind === "updated") && h("p", { class: "hint" }, "To undo only some attributes of such items, cancel and choose those attributes."),
+    leftAlone("Expired items, which stay deleted", having(rows, "expired")),
     leftAlone("Refused by the cluster", having(rows, "refused")),
     updated > 0 && choice.size > 0 && h("p", { class: "hint" }, "A value that a program has computed from a bad one stays wrong."),
     deleted > 0 && h("p", { class: "hint" }, "The page does not know of earlier undos. So it also brings back an item that was restored, and then deleted on purpose."),
@@ -70,12 +71,12 @@ function previewOf(rows, choice) {
 /**
  * @param {Row[]} rows After their dry run.
  * @param {Choice} choice
+ * @param {string} [attribute] That of the time to live, if it is known.
  */
-async function expiryWarning(rows, choice) {
-  const ready = having(rows, "ready");
+function expiryWarning(rows, choice, attribute) {
+  const ready = having(rows, "ready").filter((row) => row.kind === "updated");
   if (ready.length === 0) return false;
   const warning = (/** @type {string} */ text) => h("p", { class: "notice warning" }, text);
-  const attribute = await expiryAttribute(ready[0].tableName).catch(() => undefined);
   if (attribute === undefined) return warning("It is not known whether the time to live will delete some of these items at once.");
   const expired = ready.filter((row) => attribute && row.expiresAtOnce(choice, attribute)).length;
   return expired > 0 && warning(`The time to live will delete ${count(expired, "item")} at once. To prevent that, turn it off first.`);
@@ -84,7 +85,7 @@ async function expiryWarning(rows, choice) {
 /** @param {Row[]} rows After an undo. */
 function resultOf(rows) {
   /** @type {[import("./row.js").Outcome, string][]} */
-  const labels = [["done already", "Done already"], ["conflict", "Conflicts"], ["refused", "Refused"], ["not known", "Outcome not known"], ["ready", "Not written"]];
+  const labels = [["done already", "Done already"], ["conflict", "Conflicts"], ["expired", "Expired"], ["refused", "Refused"], ["not known", "Outcome not known"], ["ready", "Not written"]];
   const others = labels.map(([outcome, label]) => having(rows, outcome).length > 0 && ` ${label}: ${number(having(rows, outcome).length)}.`);
   return `Undid ${number(having(rows, "undone").length)} of ${count(rows.length, "item")}.${others.filter(Boolean).join("")}`;
 }
@@ -116,7 +117,10 @@ export function askToUndo(rows, choice, changed) {
   dialog.addEventListener("close", () => closed.abort());
   run(rows, true, closed.signal)
     .then(async () => {
-      show(content, [...previewOf(rows, choice), await expiryWarning(rows, choice)]);
+      const attribute = await expiryAttribute(rows[0].tableName).catch(() => undefined);
+      closed.signal.throwIfAborted();
+      for (const row of rows) row.leaveIfExpired(attribute);
+      show(content, [...previewOf(rows, choice), expiryWarning(rows, choice, attribute)]);
       allowSubmit(dialog, having(rows, "ready").length > 0);
     })
     .catch((error) => show(content, failed(`${sentence(error)} Nothing was written.`)))

@@ -167,6 +167,20 @@ async function anUndoKnowsWhichItemsWouldExpire(page) {
   assert.deepEqual(found, [true, true, false, false, false]);
 }
 
+async function anUndoLeavesDeletedItemsThatMayExpire(page) {
+  const found = await page.evaluate(async () => {
+    const { Row } = await import("/changes/row.js");
+    const outcome = (seconds, attribute, NewImage) => {
+      const row = new Row({}, { Keys: {}, OldImage: { until: { N: String(Math.floor(Date.now() / 1000) + seconds) } }, NewImage });
+      row.outcome = "ready";
+      row.leaveIfExpired(attribute);
+      return row.outcome;
+    };
+    return [outcome(-60, "until"), outcome(-60), outcome(-60, ""), outcome(-60, "other"), outcome(3600), outcome(-60, "until", {})];
+  });
+  assert.deepEqual(found, ["expired", "expired", "ready", "ready", "ready", "ready"]);
+}
+
 module.exports = {
   plainJsonLosesNothing,
   csvHasNoFormulas,
@@ -175,4 +189,5 @@ module.exports = {
   importedFilesAreReadExactlyOrRefused,
   aShellGetsTheWordsOfACommand,
   anUndoKnowsWhichItemsWouldExpire,
+  anUndoLeavesDeletedItemsThatMayExpire,
 };

@@ -21,6 +21,8 @@ async function dynamodb(operation, request) {
 
 const key = (id) => ({ id: { S: id } });
 const product = (id, price, stock) => ({ ...key(id), price: { N: `${price}` }, stock: { N: `${stock}` } });
+/** Its time would be an expiry that has passed. */
+const GONE = { ...product("gone", 6, 10), seen: { N: `${Math.floor(Date.now() / 1000) - 60}` } };
 const put = (...items) => Promise.all(items.map((Item) => dynamodb("PutItem", { Item })));
 const stored = async (id) => (await dynamodb("GetItem", { Key: key(id), ConsistentRead: true })).Item;
 const scan = async (TableName = "shop") => (await dynamodb("Scan", { TableName, ConsistentRead: true })).Items.sort((a, b) => a.id.S.localeCompare(b.id.S));
@@ -54,7 +56,7 @@ async function createTable() {
 async function opensTheConsole() {
   hasKeys = (await (await fetch(`${url}/about.json`)).json()).keys;
   await createTable();
-  await put(product("tea", 3, 10), product("rice", 4, 10), product("salt", 5, 10), product("gone", 6, 10));
+  await put(product("tea", 3, 10), product("rice", 4, 10), product("salt", 5, 10), GONE);
   await page.goto(`${url}/#/tables/shop`);
   if (hasKeys) await signIn("operator");
 }
@@ -145,6 +147,11 @@ async function undoesAnAttributeAndKeepsTheSales() {
 async function undoesWholeItemsOnlyOnce() {
   await page.getByLabel("Select all rows").check();
   await page.getByLabel("Select gone").uncheck();
+  await see("These rows have several kinds of change");
+  assert.deepEqual(await offers(/^Undo/), []);
+  assert.doesNotMatch(await page.locator(".command pre").textContent(), /undo/);
+  await page.getByLabel("Whole items", { exact: true }).check();
+  assert.match(await page.locator(".command pre").textContent(), /\nminidynamo undo shop bad.jsonl --whole-items$/);
   await click("Undo 3 whole items");
   await see("Delete 1 inserted item.");
   await click("Undo");
@@ -153,13 +160,17 @@ async function undoesWholeItemsOnlyOnce() {
 
   await page.getByLabel("Select rice").uncheck();
   await page.getByLabel("Select gone").check();
+  await page.getByLabel("Whole items", { exact: true }).uncheck();
   await intercept("DescribeTimeToLive", (route) => route.abort());
   await click("Undo 1 whole item");
+  await see("Expired items, which stay deleted: 1");
+  assert.ok(await page.locator("dialog").getByRole("button", { name: "Undo" }).isDisabled());
+  await click("Cancel");
+  await click("Undo 1 whole item");
   await see("Bring back 1 deleted item.");
-  await see("It is not known whether the time to live will delete");
   await intercept("ReplaceItem", async (route) => {
     await route.fetch();
-    assert.deepEqual(await stored("gone"), product("gone", 6, 10));
+    assert.deepEqual(await stored("gone"), GONE);
     await dynamodb("DeleteItem", { Key: key("gone") });
     await route.fulfill(UNKNOWN);
   });
