@@ -14,8 +14,9 @@ Examples:
 
 An item gets its new image only while it equals its old image. With --attribute, only that attribute \
 is compared and written. Any other item is a conflict: it stays, its line goes to a file, and the exit \
-code is 4. The periods of several exports must follow each other without a gap. If the command is \
-interrupted, run it again: a journal on this computer has the lines that are finished.";
+code is 4. The periods of several exports must follow each other without a gap, and an item that equals \
+any of its images in them gets the last one. If the command is interrupted, run it again: a journal on this computer has the lines that are finished. \
+If the item of such a line is as before, the line is held back: it goes to a file, and the exit code is 4.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]

@@ -6,8 +6,10 @@
 //! statement for an item that has changed through it.
 
 mod ending;
+mod own_file;
 mod read;
 mod results;
+mod retry;
 mod saved;
 
 use std::path::PathBuf;
@@ -16,13 +18,14 @@ use dynamodb::json::Json;
 use dynamodb::partiql::{BulkStatement, advice, error_place};
 use serde_json::{Value, json};
 
-use self::ending::{abandon, end_early, repeat_ending};
-use self::results::{Extent, Results};
+use self::ending::{abandon, end_early, left_in, repeat_ending, verdict};
+use self::own_file::OwnFile;
+use self::results::{Extent, Results, Saved};
+use self::retry::{Left, retry};
 use self::saved::{Folder, Record};
 use super::Context;
 use super::attributes::parameter;
 use super::changes::interruption;
-use super::writer::files::conflict;
 use super::writer::journal::Journal;
 use super::writer::new_file::NewFile;
 use super::writer::next::NextCommand;
@@ -42,6 +45,7 @@ Examples:
   minidynamo bulk 'UPDATE counters SET n = n + 1' --dry-run
   minidynamo bulk 'DELETE FROM sessions'
   minidynamo bulk --continue 3f9c2a71d04b0001
+  minidynamo bulk --retry-conflicts 3f9c2a71d04b0001
 
 It reads the items, shows what it will write, and asks. Clients can go on writing. An item that they \
 change in a way that matters to the statement is a conflict: it stays, and the exit code is 4. The \
@@ -64,9 +68,15 @@ pub struct Args {
     /// Go on although the statement names an attribute that no item has
     #[arg(long)]
     allow_unknown_names: bool,
+    /// Also delete or change values that an index has left out. `undo` can't bring them back while that index exists
+    #[arg(long)]
+    allow_irreversible: bool,
     /// Go on with this unfinished plan, and never make a new one
     #[arg(long = "continue", value_name = "PLAN", group = "work")]
     continued: Option<String>,
+    /// Run this ended plan's statement for only its conflicts, without the uncertain ones
+    #[arg(long = "retry-conflicts", value_name = "PLAN", group = "work")]
+    retried: Option<String>,
     /// End this unfinished plan, and save the lines that it has written
     #[arg(
         long = "abandon",
@@ -89,6 +99,8 @@ struct Run<'a> {
     target: Target,
     statement: BulkStatement,
     journal: Journal,
+    /// If it is set, a new plan takes only these items.
+    left: Option<Left>,
 }
 
 /// Shows the plan on standard error, and prints the result.
@@ -96,10 +108,13 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     if let Some(id) = &args.abandoned {
         return abandon(id, args, context);
     }
+    if let Some(id) = &args.retried {
+        return retry(id, args, context).await;
+    }
     if let Some(id) = &args.continued {
         let (folder, record) = Folder::find(id)?;
         if let Some(ending) = &record.ending {
-            return repeat_ending(id, ending);
+            return repeat_ending(&record, ending);
         }
         let run = Run::new(&record.request, args, context).await?;
         return run.go_on(&folder, record).await;
@@ -134,16 +149,16 @@ impl<'a> Run<'a> {
             target,
             statement,
             journal: Journal::of_user(args.options.dry_run).map_err(not_begun)?,
+            left: None,
         })
     }
 
     /// A dry run of a new plan, which leaves nothing behind.
     async fn try_out(&self) -> Result<(), Failure> {
-        let results = self.results()?;
+        NewFile::refuse_existing("--file", self.args.file.as_deref())?;
         let file = tempfile::tempfile().map_err(|error| unusable_copy(&error))?;
         let plan = self.plan(file).await?;
-        let writer = self.confirm(&plan).await?;
-        self.write(&writer, &plan, results, None).await
+        self.rehearse(&plan).await
     }
 
     /// Makes a plan, which takes the place of an `unfinished` one.
@@ -153,7 +168,7 @@ impl<'a> Run<'a> {
         request: Value,
         unfinished: Option<Record>,
     ) -> Result<(), Failure> {
-        let results = self.results()?;
+        let results = self.results(&[])?;
         let mut plan = self.plan(folder.new_lines()?).await?;
         for other in folder.other_unfinished(&self.target.id) {
             let warning = match other {
@@ -172,18 +187,20 @@ impl<'a> Run<'a> {
         }
         let writer = self.confirm(&plan).await?;
         if let Some(record) = unfinished {
-            let results = Results::prepare(&record.table, None, &Options::default())?;
+            let results =
+                Results::prepare(&record.table, None, &Options::default(), &record.files)?;
             let text = end_early(folder, record, &self.journal, results, self.context)?.text;
             self.remark(&format!("abandoned the unfinished plan: {text}"));
         }
-        let record = Record::new(folder.next_id()?, &self.target, request, self.journal.id()?);
+        let mut record = Record::new(folder.next_id()?, &self.target, request, self.journal.id()?);
+        if let Some(left) = &self.left {
+            record.uncertain_files.clone_from(&left.uncertain_files);
+        }
         folder.save_new(&plan, &record)?;
-        self.write(&writer, &plan, results, Some((folder, record)))
-            .await
+        self.write(&writer, &plan, results, folder, record).await
     }
 
     async fn go_on(&self, folder: &Folder, record: Record) -> Result<(), Failure> {
-        let results = self.results()?;
         if let Err(problem) = record.check(&self.target.id, &self.journal.id()?) {
             let command = NextCommand::new(Verb::Bulk, self.context)
                 .with("--abandon")
@@ -194,33 +211,41 @@ impl<'a> Run<'a> {
         }
         let preview = Preview::new(Verb::Bulk, &self.target);
         let plan = Plan::open(folder.lines()?, &self.target.schema, preview)?;
+        let hint = match self.args.statement {
+            Some(_) => ": --again makes a new one",
+            None => "",
+        };
         self.remark(&format!(
-            "continuing the plan from {}, without the lines that it has written: --again makes a new one",
+            "continuing the plan from {}, without the lines that it has written{hint}",
             output::units::time(record.planned_millis)
         ));
+        if self.args.options.dry_run {
+            return self.rehearse(&plan).await;
+        }
+        let results = self.results(&record.files)?;
         let writer = self.confirm(&plan).await?;
-        let saved = (!self.args.options.dry_run).then_some((folder, record));
-        self.write(&writer, &plan, results, saved).await
+        self.write(&writer, &plan, results, folder, record).await
     }
 
-    fn results(&self) -> Result<Results, Failure> {
-        Results::prepare(
-            &self.target.name,
-            self.args.file.as_deref(),
-            &self.args.options,
-        )
+    fn results(&self, own: &[OwnFile]) -> Result<Results, Failure> {
+        let file = self.args.file.as_deref();
+        Results::prepare(&self.target.name, file, &self.args.options, own)
     }
 
     async fn plan(&self, file: std::fs::File) -> Result<Plan, Failure> {
-        // Only a plan that goes on may find files of its own.
-        NewFile::refuse_existing("--file", self.args.file.as_deref())?;
-        NewFile::refuse_existing("--conflicts", self.args.options.conflicts.as_deref())?;
-        let plan = read::plan(self.context, &self.target, &self.statement, file);
+        let plan = read::plan(self, file);
         let plan = plan.await.map_err(not_begun)?;
         if !plan.preview.warnings.is_empty() && !self.args.allow_unknown_names {
             return Err(not_begun(Failure::usage(format!(
                 "{}; if you mean that, add --allow-unknown-names",
                 plan.preview.warnings.join("; ")
+            ))));
+        }
+        if let Some(problem) = plan.preview.irreversible.problem()
+            && !self.args.allow_irreversible
+        {
+            return Err(not_begun(Failure::usage(format!(
+                "{problem}: list such items with `scan --left-out-of INDEX`, and leave them out with WHERE, or add --allow-irreversible"
             ))));
         }
         Ok(plan)
@@ -242,24 +267,37 @@ impl<'a> Run<'a> {
         Ok(writer)
     }
 
-    /// `saved` is the plan on the disk. A dry run has none.
+    /// The dry run of a plan.
+    async fn rehearse(&self, plan: &Plan) -> Result<(), Failure> {
+        let options = &self.args.options;
+        NewFile::refuse_existing("--conflicts", options.conflicts.as_deref())?;
+        let mut conflicts = NewFile::conflicts(&self.target.name, options)?;
+        let writer = self.confirm(plan).await?;
+        let mut tally = Tally::default();
+        let held_back = &mut NewFile::default();
+        writer
+            .run(plan, interruption()?, &mut tally, &mut conflicts, held_back)
+            .await?;
+        let saved = Saved {
+            conflicts: conflicts.finish()?,
+            ..Saved::default()
+        };
+        self.report(plan, &tally, &saved)?;
+        refusal(&tally, "the statement")
+    }
+
+    /// Writes the plan that `folder` has, and ends it unless the cluster refuses items.
     async fn write(
         &self,
         writer: &Writer<'_>,
         plan: &Plan,
-        mut results: Results,
-        saved: Option<(&Folder, Record)>,
+        results: Results,
+        folder: &Folder,
+        mut record: Record,
     ) -> Result<(), Failure> {
         let mut tally = Tally::default();
         let interrupted = interruption()?;
-        let Some((folder, record)) = saved else {
-            writer
-                .run(plan, interrupted, &mut tally, &mut results.conflicts)
-                .await?;
-            let saved = results.finish()?;
-            self.report(plan, &tally, &saved)?;
-            return refusal(&tally, "the statement");
-        };
+        let id = record.id.clone();
         let go_on = self.command_to_go_on(&record.id);
         if self.context.json() {
             output::remark(&json!({ "plan": record.id, "continue": go_on.text() }).to_string());
@@ -267,49 +305,53 @@ impl<'a> Run<'a> {
             output::remark(&format!("if this is interrupted, go on with {go_on}"));
         }
         let written = writer
-            .run(plan, interrupted, &mut tally, &mut NewFile::default())
+            .run(
+                plan,
+                interrupted,
+                &mut tally,
+                &mut NewFile::default(),
+                &mut NewFile::default(),
+            )
             .await;
         let unfinished = |failure: Failure, tally: &Tally| {
             let done = tally.describe(Verb::Bulk, false);
-            let id = &record.id;
             failure.with_advice(&format!(
                 "so far: {done}; go on with {go_on}, or use --abandon {id} to get the file for undo"
             ))
         };
         written.map_err(|failure| unfinished(failure, &tally))?;
-        let saved = results.fill(plan, &self.target.id, &self.journal, Extent::All);
+        let saved = results.fill(plan, folder, &mut record, &self.journal, Extent::All);
         let saved = saved.map_err(|failure| unfinished(failure, &tally))?;
         self.report(plan, &tally, &saved)?;
-        let again = NextCommand::new(Verb::Bulk, self.context)
-            .with("--continue")
-            .with(&record.id);
-        refusal(&tally, &again.to_string())?;
-        let ending = saved.ending(&self.target.name, self.context);
-        folder.end(record, &ending)?;
-        match (tally.conflicts, tally.uncertain, &saved.conflicts) {
-            (_, _, None) => Ok(()),
-            (conflicts, 0, Some(file)) => Err(conflict(format!(
-                "left {} that clients have changed meanwhile: see {file}",
-                count(conflicts, "item")
-            ))),
-            (conflicts, uncertain, Some(file)) => Err(conflict(format!(
-                "left {} that clients have changed meanwhile, and {uncertain} that may or may not be written: see {file}, where those are marked Uncertain",
-                count(conflicts, "item")
-            ))),
+        refusal(&tally, &go_on.to_string())?;
+        let mut ending = saved.ending(&self.target.name, self.context);
+        let mut left = saved.conflicts.as_ref().map(|it| left_in(it, &tally));
+        if let Some(left) = left.as_mut().filter(|_| tally.conflicts > 0) {
+            let mut retry = self.command_for("--retry-conflicts", &id);
+            if self.args.allow_irreversible {
+                retry = retry.with("--allow-irreversible");
+            }
+            let advice = format!("; to run the statement for only the conflicts, run {retry}");
+            left.push_str(&advice);
+            ending.text.push_str(&advice);
         }
+        folder.end(&mut record, &ending)?;
+        verdict(&record, left)
     }
 
     fn command_to_go_on(&self, id: &str) -> NextCommand {
+        let conflicts = self.args.options.conflicts.as_ref();
+        self.command_for("--continue", id)
+            .with_value("--file", self.args.file.as_ref().map(|it| it.display()))
+            .with_value("--conflicts", conflicts.map(|it| it.display()))
+    }
+
+    /// The command that gives a plan to this flag.
+    fn command_for(&self, flag: &str, id: &str) -> NextCommand {
         let options = &self.args.options;
         let command = NextCommand::new(Verb::Bulk, self.context)
-            .with("--continue")
-            .with(id)
-            .with_value("--rate", options.rate)
-            .with_value("--file", self.args.file.as_ref().map(|it| it.display()))
-            .with_value(
-                "--conflicts",
-                options.conflicts.as_ref().map(|it| it.display()),
-            );
+            .with_value(flag, Some(id))
+            .with_value("--rate", options.rate);
         if options.yes {
             command.with("--yes")
         } else {
@@ -317,7 +359,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn report(&self, plan: &Plan, tally: &Tally, saved: &results::Saved) -> Result<(), Failure> {
+    fn report(&self, plan: &Plan, tally: &Tally, saved: &Saved) -> Result<(), Failure> {
         let table = &self.target.name;
         let is_dry = self.args.options.dry_run;
         if self.context.json() {

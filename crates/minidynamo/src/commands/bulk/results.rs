@@ -4,11 +4,11 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::saved::Ending;
+use super::own_file::{Draft, Kind, OwnFile};
+use super::saved::{Ending, Folder, Record};
 use crate::commands::Context;
 use crate::commands::writer::change::Change;
 use crate::commands::writer::journal::{Journal, LineId};
-use crate::commands::writer::new_file::NewFile;
 use crate::commands::writer::next::NextCommand;
 use crate::commands::writer::plan::Plan;
 use crate::commands::writer::{Direction, Options, Verb};
@@ -16,16 +16,16 @@ use crate::failure::Failure;
 use crate::output::units::count;
 
 pub(super) struct Results {
-    written: NewFile,
-    pub(super) conflicts: NewFile,
-    written_lines: u64,
+    written: Draft,
+    conflicts: Draft,
 }
 
 /// The paths of the files that have lines.
+#[derive(Default)]
 pub(super) struct Saved {
     pub(super) written: Option<String>,
     pub(super) conflicts: Option<String>,
-    written_lines: u64,
+    pub(super) written_lines: u64,
 }
 
 /// Which lines the runs of a plan have tried.
@@ -40,33 +40,55 @@ pub(super) enum Extent {
 }
 
 #[derive(PartialEq, Eq)]
-enum Fate {
+pub(super) enum Fate {
     Written,
+    /// It was written, but its old value is back. So it belongs into both files.
+    Doubted,
     Uncertain,
     NotWritten,
 }
 
+impl Fate {
+    pub(super) fn of(
+        change: &Change,
+        table_id: &str,
+        journal: &Journal,
+        extent: Extent,
+    ) -> Result<Self, Failure> {
+        let progress = journal.get(LineId::of(table_id, change))?;
+        // `undo --attribute` may have taken back only a part of the line.
+        let is_written = progress.has_finished_part(Direction::Forward);
+        Ok(match (is_written, progress.begun.is_some()) {
+            (true, true) => Self::Doubted,
+            (true, false) => Self::Written,
+            (false, true) => Self::Uncertain,
+            (false, false) if extent == Extent::Unknown => Self::Uncertain,
+            (false, false) => Self::NotWritten,
+        })
+    }
+
+    fn is_for_undo(&self) -> bool {
+        matches!(self, Self::Written | Self::Doubted)
+    }
+}
+
 impl Results {
-    /// Fails if one of the files could not be created.
+    /// Fails if one of the files could not be created. `own` has those of the plan's earlier runs.
     pub(super) fn prepare(
         table: &str,
         file: Option<&Path>,
         options: &Options,
+        own: &[OwnFile],
     ) -> Result<Self, Failure> {
-        if file.is_some() && file == options.conflicts.as_deref() {
+        let conflicts = options.conflicts.as_deref();
+        if file.is_some() && file == conflicts {
             return Err(Failure::usage(
                 "--file and --conflicts must name different files",
             ));
         }
-        let written = if options.dry_run {
-            NewFile::default()
-        } else {
-            NewFile::prepare(table, "bulk", "--file", file)?
-        };
         Ok(Self {
-            written,
-            conflicts: NewFile::conflicts(table, options)?,
-            written_lines: 0,
+            written: Draft::prepare(Kind::Written, table, file, own)?,
+            conflicts: Draft::prepare(Kind::Conflicts, table, conflicts, own)?,
         })
     }
 
@@ -74,53 +96,53 @@ impl Results {
     pub(super) fn fill(
         mut self,
         plan: &Plan,
-        table_id: &str,
+        folder: &Folder,
+        record: &mut Record,
         journal: &Journal,
         extent: Extent,
     ) -> Result<Saved, Failure> {
-        let fate = |change: &Change| {
-            let progress = journal.get(LineId::of(table_id, change))?;
-            Ok::<_, Failure>(if progress.is_finished(Direction::Forward) {
-                Fate::Written
-            } else if progress.begun.is_some() || extent == Extent::Unknown {
-                Fate::Uncertain
-            } else {
-                Fate::NotWritten
-            })
-        };
+        let table_id = record.target().id;
+        let fate = |change: &Change| Fate::of(change, &table_id, journal, extent);
+        let mut written_lines = 0;
         journal.unchanging(|| {
             // Each line names their number, so that `undo` notices a file that was cut off.
             for line in plan.lines()? {
-                self.written_lines += u64::from(fate(&line?.change)? == Fate::Written);
+                written_lines += u64::from(fate(&line?.change)?.is_for_undo());
             }
             for line in plan.lines()? {
                 let mut change = line?.change;
-                match fate(&change)? {
-                    Fate::Written => {
-                        change.metadata["LineCount"] =
-                            json!({ "N": self.written_lines.to_string() });
-                        self.written.add(&change.line())?;
-                    }
-                    Fate::Uncertain => {
+                let fate = fate(&change)?;
+                if fate.is_for_undo() {
+                    let mut counted = change.clone();
+                    counted.metadata["LineCount"] = json!({ "N": written_lines.to_string() });
+                    self.written.add(&counted.line())?;
+                }
+                match fate {
+                    Fate::Doubted | Fate::Uncertain => {
                         change.mark_uncertain();
                         self.conflicts.add(&change.line())?;
                     }
                     Fate::NotWritten if extent == Extent::All => {
                         self.conflicts.add(&change.line())?;
                     }
-                    Fate::NotWritten => {}
+                    Fate::Written | Fate::NotWritten => {}
                 }
             }
             Ok(())
         })?;
-        self.finish()
-    }
-
-    pub(super) fn finish(self) -> Result<Saved, Failure> {
+        // Without the journal, only the earlier files say what was written.
+        let outdated = match extent {
+            Extent::All | Extent::Begun => record.files.clone(),
+            Extent::Unknown => Vec::new(),
+        };
+        let mut note = |file| {
+            record.files.push(file);
+            folder.save(record)
+        };
         Ok(Saved {
-            written: self.written.finish()?,
-            conflicts: self.conflicts.finish()?,
-            written_lines: self.written_lines,
+            written: self.written.publish(&outdated, &mut note)?,
+            conflicts: self.conflicts.publish(&outdated, &mut note)?,
+            written_lines,
         })
     }
 }

@@ -1,4 +1,4 @@
-//! A file of lines for the user: the conflicts, or what `bulk` has written.
+//! A file of lines for the user, such as the conflicts.
 //!
 //! It is created with its first line, for its owner only. It never replaces a file, which could be
 //! the input, but adds a number to its name.
@@ -51,6 +51,16 @@ impl NewFile {
         )
     }
 
+    /// The file `TABLE-KIND.jsonl` in the same folder. It drops its lines if this one does.
+    pub(super) fn beside(&self, table: &str, kind: &str) -> Self {
+        let name = default_name(table, kind);
+        Self {
+            path: self.path.as_ref().map(|it| it.with_file_name(name)),
+            flag: self.flag,
+            ..Self::default()
+        }
+    }
+
     /// Fails if the file could not be created. Unless it is `given`, its name is `TABLE-KIND.jsonl`.
     pub(in crate::commands) fn prepare(
         table: &str,
@@ -58,16 +68,24 @@ impl NewFile {
         flag: &'static str,
         given: Option<&Path>,
     ) -> Result<Self, Failure> {
-        // The table may be given by its ARN.
-        let name = table.rsplit('/').next().unwrap_or(table);
-        let default = format!("{name:.MAX_NAME_CHARACTERS$}-{kind}.jsonl");
-        let path = given.unwrap_or(Path::new(&default)).to_owned();
-        tempfile::tempfile_in(folder_of(&path)).map_err(|error| unwritable(&path, flag, &error))?;
         Ok(Self {
-            path: Some(path),
+            path: Some(Self::writable_path(table, kind, flag, given)?),
             flag,
             file: None,
         })
+    }
+
+    /// The path that [`prepare`](Self::prepare) chooses.
+    pub(in crate::commands) fn writable_path(
+        table: &str,
+        kind: &str,
+        flag: &str,
+        given: Option<&Path>,
+    ) -> Result<PathBuf, Failure> {
+        let default = default_name(table, kind);
+        let path = given.unwrap_or(Path::new(&default)).to_owned();
+        tempfile::tempfile_in(folder_of(&path)).map_err(|error| unwritable(&path, flag, &error))?;
+        Ok(path)
     }
 
     pub(in crate::commands) fn add(&mut self, line: &str) -> Result<(), Failure> {
@@ -97,29 +115,41 @@ impl NewFile {
     }
 }
 
+fn default_name(table: &str, kind: &str) -> String {
+    // The table may be given by its ARN.
+    let name = table.rsplit('/').next().unwrap_or(table);
+    format!("{name:.MAX_NAME_CHARACTERS$}-{kind}.jsonl")
+}
+
 pub(in crate::commands) fn folder_of(file: &Path) -> PathBuf {
     Path::new(".").join(file.parent().unwrap_or(file))
 }
 
-/// Adds a number to a path that is taken.
-fn create(path: &mut PathBuf) -> io::Result<File> {
+/// The path, and then the paths with a number that stand in for it.
+pub(in crate::commands) fn numbered(path: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let path = path.to_owned();
     let stem = path.file_stem().unwrap_or_default().display().to_string();
-    let mut number = 1_u64;
-    loop {
-        match File::options()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&*path)
-        {
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => number += 1,
-            created => return created,
-        }
-        path.set_file_name(format!("{stem}-{number}.jsonl"));
-    }
+    (1..=u64::MAX).map(move |number| match number {
+        1 => path.clone(),
+        _ => path.with_file_name(format!("{stem}-{number}.jsonl")),
+    })
 }
 
-fn unwritable(path: &Path, flag: &str, error: &io::Error) -> Failure {
+/// Adds a number to a path that is taken.
+fn create(path: &mut PathBuf) -> io::Result<File> {
+    let mut options = File::options();
+    options.write(true).create_new(true).mode(0o600);
+    for name in numbered(path) {
+        *path = name;
+        match options.open(&*path) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+            created => return created,
+        }
+    }
+    Err(io::ErrorKind::AlreadyExists.into())
+}
+
+pub(in crate::commands) fn unwritable(path: &Path, flag: &str, error: &io::Error) -> Failure {
     Failure::new(format!(
         "can't write {}: {error}; choose another file with {flag}",
         path.display()

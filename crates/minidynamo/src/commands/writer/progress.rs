@@ -18,7 +18,8 @@ pub(in crate::commands) struct Progress {
     /// For each of the line's [differences](Change::differences), the [`Direction`] in which it was
     /// finished last, or 0. An insert or a delete has one mark.
     pub(super) marks: Vec<u8>,
-    /// A write that was begun, and whose outcome is not known.
+    /// A write that was begun, and whose outcome is not known. `bulk` also keeps one for a finished
+    /// line whose old value is back.
     pub(in crate::commands) begun: Option<Attempt>,
 }
 
@@ -60,23 +61,71 @@ pub(super) enum Course {
     LookFirst,
     /// The writer can't tell whether it was written.
     Uncertain,
+    /// An earlier run has finished it. It only reads the item.
+    Reread,
+}
+
+impl Attempt {
+    /// Whether its shard still knows it at this time.
+    pub(super) fn is_recent(self, now_millis: u64) -> bool {
+        now_millis < self.issued_millis.saturating_add(REPEATABLE_MILLIS)
+            || mutant!(JournalRepeatsLate)
+    }
+
+    /// Whether the run that would now make the attempt `next` can send this identity again.
+    fn is_repeatable(self, next: Self) -> bool {
+        self.scope.is_some() && self.scope == next.scope && self.is_recent(next.issued_millis)
+    }
 }
 
 impl Progress {
+    /// Whether any part of the line is finished.
+    pub(in crate::commands) fn has_finished_part(&self, direction: Direction) -> bool {
+        self.marks.contains(&(direction as u8))
+    }
+
     /// Whether all parts of the line are finished.
     pub(in crate::commands) fn is_finished(&self, direction: Direction) -> bool {
         !self.marks.is_empty() && self.marks.iter().all(|it| *it == direction as u8)
     }
 
+    /// Whether the marks of this direction count. A write in the other one may have taken them back.
+    fn has_valid_marks(&self, direction: Direction) -> bool {
+        self.marks.contains(&(direction as u8))
+            && self.begun.is_none_or(|it| it.direction == direction)
+            && !mutant!(JournalForgetsFinished)
+    }
+
+    /// The line with those of its paths that earlier runs have finished. `None` if there are none.
+    pub(super) fn finished_part(&self, change: &Change, direction: Direction) -> Option<Change> {
+        if !self.has_valid_marks(direction) {
+            return None;
+        }
+        let mut part = change.clone();
+        if self.is_finished(direction) {
+            return Some(part);
+        }
+        let parts = change.differences();
+        let chosen = change.paths.as_deref().unwrap_or(&parts);
+        let finished = chosen
+            .iter()
+            .flat_map(|path| within(&parts, path))
+            .filter(|position| self.marks.get(*position) == Some(&(direction as u8)))
+            .map(|position| parts[position].clone());
+        let is_any = !part.paths.insert(paths::outermost(finished)).is_empty();
+        is_any.then_some(part)
+    }
+
     /// Removes the finished paths from the line. Returns `false` if nothing is left to write.
     pub(super) fn narrow(&self, change: &mut Change, direction: Direction) -> bool {
-        if self.marks.is_empty() || mutant!(JournalForgetsFinished) {
+        if !self.has_valid_marks(direction) {
             return true;
         }
         if self.is_finished(direction) {
             return false;
         }
-        let is_finished = |marks: &[u8]| marks.iter().all(|it| *it == direction as u8);
+        let is_finished =
+            |marks: &[u8]| !marks.is_empty() && marks.iter().all(|it| *it == direction as u8);
         let parts = change.differences();
         let Some(chosen) = &mut change.paths else {
             return true;
@@ -90,8 +139,30 @@ impl Progress {
         !chosen.is_empty()
     }
 
+    /// Notes a write before it is sent.
+    pub(super) fn begin(&mut self, attempt: Attempt) {
+        self.forget_invalid_marks(attempt.direction);
+        self.begun = Some(attempt);
+    }
+
+    /// They would count again once the other direction's write is no longer noted.
+    fn forget_invalid_marks(&mut self, direction: Direction) {
+        if !self.has_valid_marks(direction) {
+            let own = self.marks.iter_mut().filter(|it| **it == direction as u8);
+            own.for_each(|it| *it = 0);
+        }
+    }
+
+    /// A write in the other direction that may still be on its way, and that this run can stop.
+    pub(super) fn opposing(&self, next: Attempt) -> Option<Attempt> {
+        self.begun
+            .filter(|it| it.direction != next.direction && it.is_repeatable(next))
+    }
+
     /// Notes that the item has had the wanted values at the line's paths.
     pub(super) fn finish(&mut self, change: &Change, direction: Direction) {
+        self.forget_invalid_marks(direction);
+        self.begun = None;
         let parts = change.differences();
         self.marks.resize(parts.len().max(1), 0);
         let Some(chosen) = &change.paths else {
@@ -111,17 +182,26 @@ impl Progress {
         }
     }
 
+    /// For a line of which nothing is [left](Self::narrow) to write.
+    pub(super) fn course_if_finished(&self, caution: Caution) -> Course {
+        match caution {
+            Caution::Exact | Caution::AtMostOnce if self.begun.is_some() => Course::Uncertain,
+            _ => Course::Reread,
+        }
+    }
+
     /// `next` is the attempt that this run would make now.
     pub(super) fn course(&self, change: &Change, caution: Caution, next: Attempt) -> Course {
-        let Some(begun) = self.begun.filter(|it| it.direction == next.direction) else {
+        // A write in the other direction makes it unknown whether an earlier one of ours still stands.
+        let was_finished = self.marks.contains(&(next.direction as u8));
+        let is_relevant = |it: &Attempt| it.direction == next.direction || was_finished;
+        let Some(begun) = self.begun.filter(is_relevant) else {
             return Course::Write;
         };
         let is_insert = change.expected(next.direction).is_none()
             && !change.is_blind()
             && !mutant!(JournalInsertsAgain);
-        let is_recent = next.issued_millis < begun.issued_millis.saturating_add(REPEATABLE_MILLIS)
-            || mutant!(JournalRepeatsLate);
-        let is_repeatable = begun.scope.is_some() && begun.scope == next.scope && is_recent;
+        let is_repeatable = begun.direction == next.direction && begun.is_repeatable(next);
         match caution {
             Caution::NoSecondInsert if is_insert => Course::LookOnly,
             Caution::UnlessNamed if is_insert && !change.is_uncertain() => Course::LookOnly,
@@ -133,9 +213,13 @@ impl Progress {
     }
 }
 
-/// The positions of the parts that lie within this path.
+/// The positions of the parts that lie within this path. The parts of a [wide](Change::is_wide) line
+/// are whole attributes, and each stands for all paths in it.
 fn within(parts: &[Path], path: &Path) -> Range<usize> {
     let start = parts.partition_point(|it| it < path);
     let length = parts[start..].partition_point(|it| paths::contains(path, it));
-    start..start + length
+    match start.checked_sub(1) {
+        Some(before) if length == 0 && paths::contains(&parts[before], path) => before..start,
+        _ => start..start + length,
+    }
 }

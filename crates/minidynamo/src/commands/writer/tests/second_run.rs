@@ -3,6 +3,7 @@
 use dynamodb::replace::paths;
 
 use super::super::change::Change;
+use super::super::held_back::is_back;
 use super::super::journal::{DAY_MILLIS, Journal, KEPT_DAYS, LineId};
 use super::super::plan::read_line;
 use super::super::progress::{Attempt, Caution, Course, Progress};
@@ -67,6 +68,118 @@ fn a_run_takes_the_paths_that_no_run_in_its_direction_has_finished() {
             .then_some(change.paths);
         let expected = (!left.is_empty()).then(|| with_paths(&line, left).paths);
         assert_eq!(found, expected, "{earlier:?} {chosen}");
+    }
+}
+
+#[test]
+fn a_run_looks_at_the_chosen_paths_that_are_finished() {
+    let line = parsed(&change(1, "a=1 b=1 m.x=1 m.y=1", "a=0 b=0 m.x=0 m.y=0"));
+    for (finished, chosen, looked_at) in [
+        ("*", "*", Some("*")),
+        ("*", "a", Some("a")),
+        ("a", "*", Some("a")),
+        ("a m.x", "b m", Some("m.x")),
+        ("a", "b", None),
+    ] {
+        let mut progress = Progress::default();
+        progress.finish(&with_paths(&line, finished), Backward);
+        let chosen = with_paths(&line, chosen);
+        assert_eq!(
+            progress.finished_part(&chosen, Backward).map(|it| it.paths),
+            looked_at.map(|it| with_paths(&line, it).paths),
+            "{finished} {chosen:?}"
+        );
+        assert!(progress.finished_part(&chosen, Forward).is_none());
+    }
+}
+
+#[test]
+fn a_finished_line_is_held_back_if_a_path_has_its_expected_value_again() {
+    for (expected, wanted, chosen, present, is_held_back) in [
+        ("a=0 b=0", "a=1 b=1", "*", "a=1 b=1", false),
+        ("a=0 b=0", "a=1 b=1", "*", "a=7 b=0", true),
+        ("a=0 b=0", "a=1 b=1", "a", "a=7 b=0", false),
+        ("a=0 c=5", "a=1 c=5", "*", "a=7 c=5", false),
+        ("a=0 c=5", "a=1 c=5", "*", "a=0 c=6", true),
+        ("a=0", "a=1", "*", "-", false),
+        // "Absent" is a value, but only in an item or a map that exists.
+        ("", "a=1", "a", "c=5", true),
+        ("", "a=1", "a", "-", false),
+        ("m.y=5", "m.x=1 m.y=5", "m.x", "m.y=6", true),
+        ("m.y=5", "m.x=1 m.y=5", "m.x", "", false),
+        ("m.x=0 m.y=0", "m.x=1 m.y=1", "m", "m.x=7 m.y=0", true),
+        ("m.x=0 m.y=0", "", "*", "m.x=7 m.y=0", true),
+        // The line has created the item.
+        ("-", "a=1", "*", "-", true),
+        ("-", "a=1", "*", "b=7", false),
+        // The line has deleted it.
+        ("a=0 b=0", "-", "*", "-", false),
+        ("a=0 b=0", "-", "*", "a=7 b=0", true),
+        ("a=0 b=0", "-", "*", "a=7 b=7", false),
+        ("", "-", "*", "a=7", true),
+    ] {
+        let item = parsed(&change(1, present, "-")).old;
+        for (direction, line) in [
+            (Forward, change(1, expected, wanted)),
+            (Backward, change(1, wanted, expected)),
+        ] {
+            let line = with_paths(&parsed(&line), chosen);
+            assert_eq!(
+                is_back(&line, direction, item.as_ref()),
+                is_held_back,
+                "{expected} to {wanted} at {chosen}: {present}"
+            );
+        }
+    }
+}
+
+#[test]
+fn without_old_images_each_other_item_holds_a_finished_line_back() {
+    let mut line = parsed(&change(1, "-", "a=1"));
+    line.metadata["View"]["S"] = transfer::changes::NEW_IMAGE.into();
+    for (present, is_held_back) in [("a=1", false), ("a=2", true), ("-", true)] {
+        let item = parsed(&change(1, present, "-")).old;
+        assert_eq!(is_back(&line, Forward, item.as_ref()), is_held_back);
+    }
+}
+
+#[test]
+fn a_line_that_the_other_direction_has_begun_is_not_finished() {
+    let next = attempt(Backward);
+    for (line, course) in [
+        (change(1, "a=1", "a=2"), Course::Write),
+        (change(1, "a=1", "-"), Course::LookOnly),
+    ] {
+        let mut line = parsed(&line);
+        let mut progress = Progress::default();
+        progress.finish(&line, Backward);
+        progress.begin(attempt(Forward));
+        assert!(progress.finished_part(&line, Backward).is_none());
+        assert!(progress.narrow(&mut line, Backward));
+        assert_eq!(
+            progress.course(&line, Caution::NoSecondInsert, next),
+            course
+        );
+        assert_eq!(progress.opposing(next), Some(attempt(Forward)));
+
+        // It stays unfinished if this run is killed too.
+        progress.begin(next);
+        assert!(progress.finished_part(&line, Backward).is_none());
+        assert_eq!(progress.opposing(next), None);
+    }
+}
+
+#[test]
+fn a_line_that_bulk_has_doubted_stays_uncertain() {
+    let mut progress = Progress::default();
+    progress.finish(&parsed(&change(1, "a=1", "a=2")), Forward);
+    assert_eq!(progress.course_if_finished(Caution::Exact), Course::Reread);
+    progress.begun = Some(attempt(Forward));
+    for (caution, course) in [
+        (Caution::Exact, Course::Uncertain),
+        (Caution::NoSecondInsert, Course::Reread),
+    ] {
+        assert_eq!(progress.course_if_finished(caution), course);
     }
 }
 
