@@ -3,7 +3,6 @@
 //! Clients write the same items in transactions. Responses get lost, and routers and the command are
 //! killed. The seed fixes the clients' writes, and after how many responses the faults come.
 
-use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use rand::rngs::StdRng;
@@ -171,15 +170,6 @@ impl Shop {
         };
         tokio::join!(command, clients).0
     }
-
-    /// The ids in a file that a result names.
-    fn ids_in(&self, file: &Value) -> BTreeSet<usize> {
-        let path = file
-            .as_str()
-            .map(|it| self.cluster.directory.path().join(it));
-        let text = path.map_or_default(|it| fs::read_to_string(it).unwrap());
-        text.lines().map(id_in).collect()
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -214,7 +204,7 @@ async fn every_bad_price_goes_and_every_good_write_stays() {
         .run_with_kills(&["undo", "orders", "bad.jsonl", "--attribute=price"], 20)
         .await;
     assert_eq!(stored(&shop.client).await, shop.model);
-    for id in shop.ids_in(&result["conflicts_file"]) {
+    for id in ids_in(&shop.cluster.directory, &result["conflicts_file"]) {
         assert!(
             shop.model[id].price > 1000,
             "no client has priced item {id}"
@@ -228,8 +218,8 @@ async fn after_fifty_kills_each_item_is_raised_once_or_named() {
     let result = shop
         .run_with_kills(&["bulk", "UPDATE orders SET n = n + 1"], 50)
         .await;
-    let written = shop.ids_in(&result["file"]);
-    let conflicts = shop.ids_in(&result["conflicts_file"]);
+    let written = ids_in(&shop.cluster.directory, &result["file"]);
+    let conflicts = ids_in(&shop.cluster.directory, &result["conflicts_file"]);
     assert_eq!(result["uncertain"], 0);
     for (id, found) in stored(&shop.client).await.into_iter().enumerate() {
         let mut expected = shop.model[id];
