@@ -5,18 +5,20 @@
 //!
 //! `PatchItem` changes only some [paths], on a condition that covers only these. So writes to other
 //! attributes don't hold it up. The router reads the item only to explain a failed condition. A
-//! patch that is too large for a condition goes the way of `ReplaceItem`.
+//! patch that is too large for a condition goes the way of `ReplaceItem`. So does one without a list
+//! of paths, which takes all differences of its images.
 //!
 //! Values can't show whose write has changed an item. So a request may name its [`RequestId`]. Its
 //! shard then applies it once, and tells a repetition what became of the first attempt.
 
+mod merge;
 mod patch;
 pub mod paths;
 
-use items::{EncodedItem, KeySchema, Program, UpdateError};
+use items::{Encoded, EncodedItem, KeySchema, Op, Path, Program, UpdateError};
 use model::{
-    Action, Condition, Consistency, Image, RequestId, Table, TableName, VersionedValue, Write,
-    limits,
+    Action, Condition, Consistency, Image, RequestId, Table, TableName, Update, VersionedValue,
+    Write, limits,
 };
 use serde::{Deserialize, Serialize};
 
@@ -105,6 +107,7 @@ pub enum Verdict {
 impl ReplaceItem {
     /// `ReplaceItem`. A missing `ExpectedItem` or `Item` stands for "no item".
     pub fn whole(request: &Json<'_>) -> Result<Self, Error> {
+        check_member_sizes(request)?;
         let item = |name| request.get(name).map(attribute::parse_item).transpose();
         let wanted = item("Item")?;
         let is_plain_value = request
@@ -126,6 +129,7 @@ impl ReplaceItem {
 
     /// `PatchItem`
     pub fn patch(request: &Json<'_>) -> Result<Self, Error> {
+        check_member_sizes(request)?;
         let patch = Patch::parse(request, flag(request, "Overwrite")?)?;
         let key = attribute::parse_item(member::required(request, "Key")?)?;
         let condition = patch.condition(key.iter().next().map_or("", |(name, _)| name));
@@ -202,9 +206,7 @@ impl ReplaceItem {
         };
         let may_be_larger = *is_plain_value && *schema == KeySchema::plain();
         if self.write.item.size() > limits::MAX_ITEM_BYTES && !may_be_larger {
-            return Err(Error::validation(
-                "Item size has exceeded the maximum allowed size",
-            ));
+            return Err(too_large());
         }
         let write = self.write.write(schema)?;
         let of_expected = expected
@@ -257,6 +259,30 @@ impl ReplaceItem {
         }))
     }
 
+    /// Turns the put of a [`Verdict`] into an update of the attributes that it changes in `found`.
+    /// Unlike a put, an update may keep a value that an index has left out.
+    pub fn as_update(&self, put: &Write, found: &VersionedValue) -> Option<Write> {
+        let Action::Put(wanted) = &put.action else {
+            return None;
+        };
+        let present = EncodedItem::from_bytes(found.value.clone());
+        let wanted = EncodedItem::from_bytes(wanted.clone());
+        let mut program = Program::default();
+        for (name, pair) in merge::differing(&present, &wanted) {
+            let path = Path::attribute(name);
+            match pair.wanted.map(|it| Encoded::from(&it.to_value())) {
+                Some(value) => program.0.extend([Op::Value(value), Op::Set(path)]),
+                None => program.0.push(Op::Remove(path)),
+            }
+        }
+        program.check_update().ok()?;
+        let key = self.get.key.as_bytes().clone();
+        Some(Write {
+            action: Action::Update(Update { key, program }),
+            ..put.clone()
+        })
+    }
+
     /// The body of the response.
     pub fn response(&self, outcome: Outcome, issuing: Issuing) -> Vec<u8> {
         crate::body::to_json(&Response {
@@ -264,6 +290,27 @@ impl ReplaceItem {
             issuing: self.id.map(|_| issuing),
         })
     }
+}
+
+fn too_large() -> Error {
+    Error::validation("Item size has exceeded the maximum allowed size")
+}
+
+/// Refuses a member with more values than an item can have, before they take memory. Each object in
+/// an item's JSON counts at least one byte of the item's size.
+fn check_member_sizes(request: &Json<'_>) -> Result<(), Error> {
+    fn objects(json: &Json<'_>) -> usize {
+        match json {
+            Json::Object(members) => 1 + members.iter().map(|(_, it)| objects(it)).sum::<usize>(),
+            Json::Array(elements) => elements.iter().map(objects).sum(),
+            _ => 0,
+        }
+    }
+    let mut members = request.as_object()?.iter();
+    if members.any(|(_, it)| objects(it) > limits::MAX_ITEM_BYTES) {
+        return Err(too_large());
+    }
+    Ok(())
 }
 
 fn flag(request: &Json<'_>, name: &str) -> Result<bool, Error> {

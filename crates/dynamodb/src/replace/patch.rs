@@ -1,10 +1,14 @@
 //! The part of a `PatchItem` that says which paths change, and on what condition.
 //!
 //! It judges an item in two ways that agree: as programs for the shard, and directly on an item that
-//! the router has read.
+//! the router has read. A decoded item can be a hundred times as large as its encoding, so a patch
+//! keeps encoded values, and decodes one item at a time.
 
-use items::{Attributes, Encoded, EncodedItem, Kind, Op, Path, Program, Value};
+use std::collections::BTreeSet;
 
+use items::{Attributes, Encoded, EncodedItem, Kind, Op, Path, Program, ValueRef, limits};
+
+use super::merge::{self, Findings, Pair};
 use super::{Outcome, paths};
 use crate::json::Json;
 use crate::partiql::Filter;
@@ -15,32 +19,59 @@ const MAX_PATHS_IN_PROGRAMS: usize = 100;
 
 #[derive(Debug, Clone)]
 pub(super) struct Patch {
-    /// The paths that get their values in `wanted`. None lies within another.
-    changed: Vec<Path>,
-    /// The paths that must have their values in `expected`.
-    checked: Vec<Path>,
-    expected: Attributes,
-    wanted: Attributes,
+    changed: Changed,
+    /// The paths that must have their expected values.
+    checked: Vec<Place>,
     filter: Option<Filter>,
     /// The changed paths may have any value.
     overwrites: bool,
 }
 
+/// The paths that get their wanted values.
+#[derive(Debug, Clone)]
+enum Changed {
+    /// None lies within another.
+    Listed(Vec<Place>),
+    /// All in which these images differ.
+    Differing {
+        expected: EncodedItem,
+        wanted: EncodedItem,
+    },
+}
+
+/// A path with its values in both images.
+#[derive(Debug, Clone)]
+struct Place {
+    path: Path,
+    expected: Option<Encoded>,
+    wanted: Option<Encoded>,
+}
+
 impl Patch {
     pub(super) fn parse(request: &Json<'_>, overwrites: bool) -> Result<Self, Error> {
-        let image = |name| attribute::parse_item(member::required(request, name)?);
-        let changed = parse_paths(member::required(request, "Paths")?)?;
-        member::check_length("Paths", changed.len(), usize::MAX)?;
-        let checked = request.get("CheckedPaths").map(parse_paths).transpose()?;
+        let listed = parse_paths(request, "Paths")?;
+        if let Some(listed) = &listed {
+            member::check_length("Paths", listed.len(), paths::MAX_PATHS)?;
+        }
+        let checked = parse_paths(request, "CheckedPaths")?.unwrap_or_default();
         let parameters = request.get("Parameters").map(Json::as_array).transpose()?;
         let parameters = parameters.unwrap_or_default().iter().map(attribute::parse);
         let parameters = parameters.collect::<Result<_, _>>()?;
         let filter = member::text(request, "Condition")?.map(|it| Filter::bounded(it, parameters));
+        let image = |name| attribute::parse_item(member::required(request, name)?);
+        let expected = image("ExpectedItem")?;
+        let wanted = image("Item")?;
+        let checked = places(checked, &expected, &EncodedItem::default());
+        let changed = match listed {
+            Some(listed) => Changed::Listed(places(listed, &expected, &wanted)),
+            None if expected.size().max(wanted.size()) > limits::MAX_ITEM_BYTES => {
+                return Err(super::too_large());
+            }
+            None => Changed::Differing { expected, wanted },
+        };
         Ok(Self {
             changed,
-            checked: checked.unwrap_or_default(),
-            expected: image("ExpectedItem")?.decode(),
-            wanted: image("Item")?.decode(),
+            checked,
             filter: filter.transpose()?,
             overwrites,
         })
@@ -48,21 +79,18 @@ impl Patch {
 
     /// The item after the write, or why there is none to make.
     pub(super) fn apply(&self, found: &EncodedItem) -> Result<Result<EncodedItem, Outcome>, Error> {
-        let present = found.decode();
-        let mut patched = present.clone();
-        for path in &self.changed {
-            let value = paths::get(&self.wanted, path).cloned();
-            if paths::set(&mut patched, path, value).is_none() {
-                return Ok(Err(Outcome::Conflict));
-            }
-        }
-        if patched == present {
+        let mut item = found.decode();
+        let is_expected =
+            |it: &Place| merge::is_same(paths::get(&item, &it.path), it.pair().expected);
+        let is_checked = self.checked.iter().all(is_expected);
+        let Some(findings) = self.changed.write(&mut item) else {
+            return Ok(Err(Outcome::Conflict));
+        };
+        if !findings.is_changed {
             return Ok(Err(Outcome::Unchanged));
         }
-        let is_as_in = |image, path| paths::get(&present, path) == paths::get(image, path);
-        let is_known = |path| is_as_in(&self.expected, path) || is_as_in(&self.wanted, path);
-        let may_write = (self.overwrites || self.changed.iter().all(is_known))
-            && self.checked.iter().all(|it| is_as_in(&self.expected, it))
+        let may_write = (self.overwrites || !findings.has_other_value)
+            && is_checked
             && self
                 .filter
                 .as_ref()
@@ -70,14 +98,19 @@ impl Patch {
         if !may_write {
             return Ok(Err(Outcome::Conflict));
         }
-        Ok(Ok(EncodedItem::encode(&patched)))
+        Ok(Ok(EncodedItem::encode(&item)))
     }
 
+    /// Without [few paths](Self::has_few_paths), it only names the attributes, which policies judge.
     pub(super) fn update(&self) -> Program {
+        let Some(changed) = self.few_paths() else {
+            let names = self.changed.attributes().into_iter();
+            return Program(names.map(|it| Op::Remove(Path::attribute(it))).collect());
+        };
         let mut ops = Vec::new();
-        for path in &self.changed {
-            match paths::get(&self.wanted, path) {
-                Some(value) => ops.extend([Op::Value(Encoded::from(value)), Op::Set(path.clone())]),
+        for Place { path, wanted, .. } in changed {
+            match wanted {
+                Some(value) => ops.extend([Op::Value(value.clone()), Op::Set(path.clone())]),
                 None => ops.push(Op::Remove(path.clone())),
             }
         }
@@ -85,51 +118,132 @@ impl Patch {
     }
 
     /// It holds exactly if [`apply`](Self::apply) returns an item. `key` names a key attribute.
+    /// Without few paths, it only names attributes, as the [update](Self::update) does.
     pub(super) fn condition(&self, key: &str) -> Program {
-        let is_expected = |path| has_value(path, paths::get(&self.expected, path));
-        let is_wanted = |path| has_value(path, paths::get(&self.wanted, path));
+        let is_expected = |it: &Place| has_value(&it.path, it.expected.as_ref());
+        let is_wanted = |it: &Place| has_value(&it.path, it.wanted.as_ref());
         let mut ops = vec![Op::Exists(Path::attribute(key))];
         let mut require = |test: Vec<Op>| ops.extend(test.into_iter().chain([Op::And]));
-        for parent in self.changed.iter().filter_map(paths::parent) {
-            require(vec![Op::Attribute(parent), Op::HasKind(Kind::M)]);
-        }
-        if !self.overwrites && !mutant!(PatchWithoutCondition) {
-            for path in &self.changed {
-                require([is_expected(path), is_wanted(path), vec![Op::Or]].concat());
-            }
-        }
-        for path in &self.checked {
-            require(is_expected(path));
-        }
         if let Some(filter) = &self.filter {
             require(filter.program().0.clone());
         }
-        let mut is_unfinished: Vec<_> = self.changed.iter().flat_map(is_wanted).collect();
-        is_unfinished.extend(self.changed.iter().skip(1).map(|_| Op::And));
+        let Some(changed) = self.few_paths() else {
+            for place in &self.checked {
+                require(vec![Op::Exists(Path::attribute(&place.path.attribute))]);
+            }
+            return Program(ops);
+        };
+        for parent in changed.iter().filter_map(|it| paths::parent(&it.path)) {
+            require(vec![Op::Attribute(parent), Op::HasKind(Kind::M)]);
+        }
+        if !self.overwrites && !mutant!(PatchWithoutCondition) {
+            for place in changed {
+                require([is_expected(place), is_wanted(place), vec![Op::Or]].concat());
+            }
+        }
+        for place in &self.checked {
+            require(is_expected(place));
+        }
+        let mut is_unfinished: Vec<_> = changed.iter().flat_map(is_wanted).collect();
+        is_unfinished.extend(changed.iter().skip(1).map(|_| Op::And));
         is_unfinished.push(Op::Not);
         require(is_unfinished);
         Program(ops)
     }
 
+    /// Whether a shard may run its programs.
     pub(super) fn has_few_paths(&self) -> bool {
-        self.changed.len() + self.checked.len() <= MAX_PATHS_IN_PROGRAMS
+        self.few_paths().is_some()
+    }
+
+    fn few_paths(&self) -> Option<&[Place]> {
+        let Changed::Listed(listed) = &self.changed else {
+            return None;
+        };
+        (listed.len() + self.checked.len() <= MAX_PATHS_IN_PROGRAMS).then_some(listed)
     }
 }
 
-fn parse_paths(texts: &Json<'_>) -> Result<Vec<Path>, Error> {
-    let parsed = texts
-        .as_array()?
-        .iter()
-        .map(|it| paths::parse(it.as_str()?));
-    Ok(paths::outermost(parsed.collect::<Result<Vec<_>, _>>()?))
+impl Changed {
+    /// Gives the item the wanted values. Returns `None` if it lacks the map of a path.
+    fn write(&self, item: &mut Attributes) -> Option<Findings> {
+        let mut findings = Findings::default();
+        match self {
+            Self::Listed(listed) => {
+                for place in listed {
+                    let pair = place.pair();
+                    findings.add(paths::get(item, &place.path), pair);
+                    paths::set(item, &place.path, pair.wanted.map(ValueRef::to_value))?;
+                }
+            }
+            Self::Differing { expected, wanted } => {
+                merge::merge(item, merge::differing(expected, wanted), &mut findings)?;
+            }
+        }
+        Some(findings)
+    }
+
+    fn attributes(&self) -> BTreeSet<&str> {
+        match self {
+            Self::Listed(listed) => listed.iter().map(|it| it.path.attribute.as_str()).collect(),
+            Self::Differing { expected, wanted } => {
+                merge::differing(expected, wanted).into_keys().collect()
+            }
+        }
+    }
+}
+
+impl Place {
+    fn pair(&self) -> Pair<'_> {
+        Pair {
+            expected: self.expected.as_ref().map(Encoded::as_value),
+            wanted: self.wanted.as_ref().map(Encoded::as_value),
+        }
+    }
+}
+
+/// Checks the limits before it reads a path.
+fn parse_paths(request: &Json<'_>, name: &str) -> Result<Option<Vec<Path>>, Error> {
+    let Some(texts) = request.get(name).map(Json::as_array).transpose()? else {
+        return Ok(None);
+    };
+    if !paths::within_limits(texts.iter().map(|it| it.as_str().map_or(0, str::len))) {
+        return Err(Error::validation(format!(
+            "{name} may have at most {} paths, with {} bytes together: name their maps instead, or \
+             leave out Paths to write all differences",
+            paths::MAX_PATHS,
+            paths::MAX_PATHS_BYTES
+        )));
+    }
+    let parsed = texts.iter().map(|it| paths::parse(it.as_str()?));
+    let parsed = parsed.collect::<Result<Vec<_>, _>>()?;
+    Ok(Some(paths::outermost(parsed)))
+}
+
+fn places(listed: Vec<Path>, expected: &EncodedItem, wanted: &EncodedItem) -> Vec<Place> {
+    if listed.is_empty() {
+        return Vec::new();
+    }
+    let values_in = |image: &EncodedItem| -> Vec<_> {
+        let image = image.decode();
+        let values = listed.iter().map(|path| paths::get(&image, path));
+        values.map(|it| it.map(Encoded::from)).collect()
+    };
+    let values = values_in(expected).into_iter().zip(values_in(wanted));
+    let place = |(path, (expected, wanted))| Place {
+        path,
+        expected,
+        wanted,
+    };
+    listed.into_iter().zip(values).map(place).collect()
 }
 
 /// The test whether a path has this value, or none.
-fn has_value(path: &Path, value: Option<&Value>) -> Vec<Op> {
+fn has_value(path: &Path, value: Option<&Encoded>) -> Vec<Op> {
     match value {
         Some(value) => vec![
             Op::Attribute(path.clone()),
-            Op::Value(Encoded::from(value)),
+            Op::Value(value.clone()),
             Op::Equal,
         ],
         None => vec![Op::Exists(path.clone()), Op::Not],
@@ -205,6 +319,48 @@ mod tests {
                     );
                 }
             }
+        }
+    }
+
+    #[test]
+    fn a_patch_without_paths_equals_one_that_lists_all_differences() {
+        let images = images();
+        for (expected, wanted) in images
+            .iter()
+            .flat_map(|a| images.iter().map(move |b| (a, b)))
+            .filter(|(a, b)| a != b)
+        {
+            let unlisted = json!({"ExpectedItem": expected, "Item": wanted});
+            let differences = paths::differences(&item(expected).decode(), &item(wanted).decode());
+            let mut listed = unlisted.clone();
+            listed["Paths"] = differences.iter().map(paths::text).collect();
+            for overwrites in [false, true] {
+                let [unlisted, listed] = [&unlisted, &listed].map(|it| patch(it, overwrites));
+                for found in images.iter().map(item) {
+                    let applied = unlisted.apply(&found).unwrap();
+                    assert_eq!(applied, listed.apply(&found).unwrap(), "{listed:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn policies_see_all_attributes_of_a_patch_with_many_paths() {
+        let many: Vec<_> = (0..200).map(|it| format!("m.{it}")).collect();
+        for listed in [json!(many), json!(null)] {
+            let request = json!({
+                "Paths": listed, "CheckedPaths": ["c.d"], "Condition": "f = 1",
+                "ExpectedItem": {"same": {"N": "1"}}, "Item": {"m": {"M": {}}, "same": {"N": "1"}},
+            });
+            let patch = patch(&request, false);
+            assert!(!patch.has_few_paths());
+            assert_eq!(patch.update().targets().0, [Path::attribute("m")]);
+            let tested = patch.condition("id").0.into_iter();
+            let tested = tested.filter_map(|op| match op {
+                Op::Attribute(it) | Op::Exists(it) => Some(it.attribute),
+                _ => None,
+            });
+            assert_eq!(tested.collect::<Vec<_>>(), ["id", "f", "c"]);
         }
     }
 

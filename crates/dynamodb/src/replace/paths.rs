@@ -9,6 +9,17 @@ use items::{Attributes, Path, Step, Value, limits};
 
 use crate::{Error, attribute};
 
+/// The paths in one list of a request. A statement of `bulk` is too short to name more.
+pub const MAX_PATHS: usize = 4096;
+/// The text of all these paths. It has room for the longest name, also in quotes.
+pub const MAX_PATHS_BYTES: usize = 128 * 1024;
+
+/// Whether a request may list paths whose texts have these lengths.
+pub fn within_limits(mut lengths: impl ExactSizeIterator<Item = usize>) -> bool {
+    let count = lengths.len();
+    count <= MAX_PATHS && (lengths.try_fold(MAX_PATHS_BYTES, usize::checked_sub)).is_some()
+}
+
 /// Reads the text of a path.
 pub fn parse(text: &str) -> Result<Path, Error> {
     let invalid = |problem: &str| Error::validation(format!("invalid path: {problem}"));
@@ -114,7 +125,7 @@ pub fn get<'a>(item: &'a Attributes, path: &Path) -> Option<&'a Value> {
 }
 
 /// Sets or removes the value at a path. Returns `None` if the item lacks the path's map.
-pub(super) fn set(item: &mut Attributes, path: &Path, value: Option<Value>) -> Option<()> {
+pub fn set(item: &mut Attributes, path: &Path, value: Option<Value>) -> Option<()> {
     let mut map = item;
     let mut name = &path.attribute;
     for next in names(path).skip(1) {
@@ -131,42 +142,68 @@ pub(super) fn set(item: &mut Attributes, path: &Path, value: Option<Value>) -> O
     Some(())
 }
 
-/// The paths at which two items differ, in order.
-///
-/// A map that both items have is not among them, but its members are. A map that only one item has
-/// is followed by its members.
+/// The [few differences](few_differences) of two items, or else the attributes that differ.
 pub fn differences(first: &Attributes, second: &Attributes) -> Vec<Path> {
-    let mut found = Vec::new();
-    add_differences(None, first, second, &mut found);
+    few_differences(first, second).unwrap_or_else(|| {
+        let names = differing_names(first, second);
+        names.map(Path::attribute).collect()
+    })
+}
+
+/// [All differences](for_each_difference) of two items. `None` if no request could list them.
+pub fn few_differences(first: &Attributes, second: &Attributes) -> Option<Vec<Path>> {
+    let mut found = Some(Vec::new());
+    let mut bytes = 0;
+    for_each_difference(first, second, |path| {
+        if let Some(list) = &mut found {
+            bytes += text(path).len();
+            list.push(path.clone());
+            if list.len() > MAX_PATHS || bytes > MAX_PATHS_BYTES {
+                found = None;
+            }
+        }
+    });
     found
 }
 
-fn add_differences(
-    map: Option<&Path>,
-    first: &Attributes,
-    second: &Attributes,
-    found: &mut Vec<Path>,
-) {
-    let empty = Attributes::new();
-    for name in first.keys().chain(second.keys()).collect::<BTreeSet<_>>() {
-        if first.get(name) == second.get(name) {
-            continue;
-        }
-        let path = match map.cloned() {
-            Some(mut path) => {
-                path.steps.push(Step::Member(name.clone()));
-                path
-            }
-            None => Path::attribute(name),
-        };
-        let first = members(first.get(name));
-        let second = members(second.get(name));
-        if first.is_none() || second.is_none() {
-            found.push(path.clone());
-        }
-        let first = first.unwrap_or(&empty);
-        add_differences(Some(&path), first, second.unwrap_or(&empty), found);
+/// Visits the paths at which two items differ, in order. Together they can take gigabytes.
+///
+/// A map that both items have is not among them, but its members are. A map that only one item has
+/// is followed by its members.
+pub fn for_each_difference(first: &Attributes, second: &Attributes, mut visit: impl FnMut(&Path)) {
+    for name in differing_names(first, second) {
+        let mut path = Path::attribute(name);
+        visit_within(&mut path, first.get(name), second.get(name), &mut visit);
     }
+}
+
+/// `first` and `second` are the different values at `path`.
+fn visit_within(
+    path: &mut Path,
+    first: Option<&Value>,
+    second: Option<&Value>,
+    visit: &mut impl FnMut(&Path),
+) {
+    if members(first).is_none() || members(second).is_none() {
+        visit(path);
+    }
+    let empty = Attributes::new();
+    let first = members(first).unwrap_or(&empty);
+    let second = members(second).unwrap_or(&empty);
+    for name in differing_names(first, second) {
+        path.steps.push(Step::Member(name.clone()));
+        visit_within(path, first.get(name), second.get(name), visit);
+        path.steps.pop();
+    }
+}
+
+fn differing_names<'a>(
+    first: &'a Attributes,
+    second: &'a Attributes,
+) -> impl Iterator<Item = &'a String> {
+    let names: BTreeSet<_> = first.keys().chain(second.keys()).collect();
+    let differs = |name: &&String| first.get(*name) != second.get(*name);
+    names.into_iter().filter(differs)
 }
 
 fn members(value: Option<&Value>) -> Option<&Attributes> {
@@ -196,6 +233,28 @@ mod tests {
         let too_deep = ["a"; limits::MAX_DEPTH + 1].join(".");
         for bad in ["", "a.", ".a", "a[0]", "\"a", "\"a\"b", "a\"", &too_deep] {
             assert!(parse(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn differences_that_no_request_could_list_are_named_by_their_attributes() {
+        let long = "m".repeat(MAX_PATHS_BYTES / 4 - 2);
+        for (name, count, found) in [
+            ("m", MAX_PATHS, MAX_PATHS),
+            ("m", MAX_PATHS + 1, 1),
+            (&long, 4, 4),
+            (&long, 5, 1),
+        ] {
+            let item = |count: usize| {
+                let members = (0..count).map(|it| (it.to_string(), Value::Null));
+                Attributes::from([(name.to_owned(), Value::M(members.collect()))])
+            };
+            let listed = differences(&item(0), &item(count));
+            assert_eq!(listed.len(), found);
+            assert!(within_limits(listed.iter().map(|it| text(it).len())));
+            let mut visited = 0;
+            for_each_difference(&item(0), &item(count), |_| visited += 1);
+            assert_eq!(visited, count);
         }
     }
 

@@ -173,6 +173,7 @@ async fn a_patch_compares_and_writes_only_its_paths() {
         for (stored, more, outcome, left) in [
             (busy, json!({}), "REPLACED", mended),
             (busy, json!({"DryRun": true}), "REPLACED", busy),
+            (busy, json!({"Paths": null}), "REPLACED", mended),
             (mended, json!({}), "UNCHANGED", mended),
             (LATER, json!({}), "CONFLICT", LATER),
             (LATER, json!({"Overwrite": true}), "REPLACED", GOOD),
@@ -194,6 +195,14 @@ async fn a_patch_compares_and_writes_only_its_paths() {
         ("Paths", json!(["s"]), "part of the key"),
         ("Paths", json!(["v[0]"]), "a list is a single value"),
         ("Paths", json!([]), "length"),
+        ("Paths", json!(vec!["v"; 4097]), "at most 4096 paths"),
+        ("CheckedPaths", json!(vec!["v"; 4097]), "at most 4096 paths"),
+        ("Paths", json!(vec!["v".repeat(50_000); 3]), "131072 bytes"),
+        (
+            "ExpectedItem",
+            json!({"v": {"L": vec![json!({"M": {}}); 205_000]}}),
+            "maximum allowed size",
+        ),
         ("Condition", json!("v ="), "well formed"),
         (
             "RequestId",
@@ -204,6 +213,34 @@ async fn a_patch_compares_and_writes_only_its_paths() {
         let mut request = things.patch(0).await;
         request[member] = value;
         things.refuses("PatchItem", request, problem).await;
+    }
+}
+
+#[tokio::test]
+async fn an_item_may_keep_a_value_that_an_index_has_left_out_but_gets_none() {
+    let things = Things::start("", json!({})).await;
+    let [bad, good] = ["g= p=a s=a v=bad", "g= p=a s=a v=good"].map(Some);
+    store(&things.router, bad).await;
+    let create = json!({"Create": index("late", "g", "", "ALL")});
+    things.change_index("g", create).await;
+    things.until_active(TABLE).await;
+    for (operation, request, left) in [
+        ("ReplaceItem", things.replacement(bad, good).await, good),
+        ("ReplaceItem", things.replacement(good, bad).await, bad),
+        ("PatchItem", things.patch(200).await, good),
+    ] {
+        for is_dry in [true, false] {
+            let request = merged(request.clone(), &json!({"DryRun": is_dry}));
+            assert_eq!(things.call(operation, request).await["Outcome"], "REPLACED");
+        }
+        assert_eq!(things.replaced_item().await.as_deref(), left);
+    }
+    for stored in [GOOD, None] {
+        store(&things.router, stored).await;
+        let request = things.replacement(stored, good).await;
+        things
+            .refuses("ReplaceItem", request, "IndexName: late")
+            .await;
     }
 }
 

@@ -100,11 +100,19 @@ impl Executor<'_> {
         let found = self
             .database()
             .get(call, table.reference(), &write.key, Consistency::Strong);
-        let verdict = request.judge(write, found.await?.as_ref())?;
-        if let Verdict::Replace(write) = &verdict {
-            index::check(write, &table.value.features)?;
-        }
-        Ok(verdict)
+        let found = found.await?;
+        let verdict = request.judge(write, found.as_ref())?;
+        let features = &table.value.features;
+        let Verdict::Replace(put) = &verdict else {
+            return Ok(verdict);
+        };
+        let Err(refusal) = index::check(put, features) else {
+            return Ok(verdict);
+        };
+        // The item may already have the value that does not fit.
+        let update = found.and_then(|it| request.as_update(put, &it));
+        let update = update.filter(|it| index::check(it, features).is_ok());
+        Ok(Verdict::Replace(update.ok_or(refusal)?))
     }
 
     /// Sends a write with the request's identity. Returns `false` if its condition has failed.
