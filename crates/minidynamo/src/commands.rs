@@ -20,6 +20,7 @@ pub mod free_name;
 pub mod get;
 pub mod import;
 pub mod key;
+mod left_out;
 pub mod list_nodes;
 pub mod list_tables;
 pub(crate) mod manuals;

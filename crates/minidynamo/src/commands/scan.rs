@@ -1,10 +1,13 @@
-//! `scan TABLE [--limit N] [--keys-only]`
+//! `scan TABLE [--limit N] [--keys-only] [--left-out-of INDEX]`
 
 use std::ffi::OsString;
 
 use client::{Consistency, Scan};
+use serde_json::json;
 
 use super::attributes::{ItemTable, parse};
+use super::call::{Call, Operation};
+use super::left_out::LeftOut;
 use super::{Context, bytes_of};
 use crate::failure::Failure;
 use crate::{number, output};
@@ -26,6 +29,9 @@ pub struct Args {
     /// Include every write that was acknowledged before. Otherwise the items may be slightly old
     #[arg(long)]
     pub consistent: bool,
+    /// Print only the items that this index has left out, because their values don't fit it
+    #[arg(long, value_name = "INDEX")]
+    pub left_out_of: Option<String>,
 }
 
 /// Prints a line for each item: the key, a tab and the value, or DynamoDB's JSON if the items have
@@ -38,12 +44,19 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         consistency: Consistency::strong_if(args.consistent),
         segment: None,
     };
+    if let Some(index) = &args.left_out_of {
+        let request = json!({ "TableName": args.table });
+        let described = Call::new(&context.client, Operation::DescribeTable, &request).await?;
+        let left_out = LeftOut::of(&described["Table"], index)?;
+        let table = ItemTable::of(&args.table, &described);
+        return items(&table, &scan, Some(&left_out), context).await;
+    }
     loop {
         let page = match context.client.scan(&args.table, &scan).await {
             Ok(page) => page,
             Err(error) => {
                 let table = ItemTable::instead_of(error, context, &args.table).await?;
-                return items(&table, &scan, args.keys_only, context).await;
+                return items(&table, &scan, None, context).await;
             }
         };
         let mut lines = Vec::new();
@@ -70,11 +83,11 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     }
 }
 
-/// Prints the items of a table whose items have attributes.
+/// Prints the items of a table whose items have attributes: all, or those that an index has left out.
 async fn items(
     table: &ItemTable,
     scan: &Scan,
-    keys_only: bool,
+    left_out: Option<&LeftOut>,
     context: &Context,
 ) -> Result<(), Failure> {
     let after = scan.after.as_deref().map(String::from_utf8_lossy);
@@ -82,10 +95,18 @@ async fn items(
     let mut limit = scan.limit;
     let consistent = scan.consistency == Consistency::Strong;
     loop {
-        let page = table.page(&context.client, after.as_ref(), limit, consistent);
-        let (items, next) = page.await?;
+        let page_limit = limit.filter(|_| left_out.is_none());
+        let page = table.page(&context.client, after.as_ref(), page_limit, consistent);
+        let (found, next) = page.await?;
+        let mut items = Vec::new();
+        for item in found {
+            if left_out.map_or(Ok(true), |it| it.includes(&item.to_string()))? {
+                items.push(item);
+            }
+        }
+        items.truncate(limit.map_or(usize::MAX, |it| it as usize));
         let lines = items.iter().map(|item| {
-            if keys_only {
+            if scan.keys_only {
                 format!("{}\n", table.key_of(item))
             } else {
                 format!("{item}\n")

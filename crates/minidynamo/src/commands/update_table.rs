@@ -14,8 +14,11 @@ use super::call::Call;
 use super::confirm::{Loss, Question};
 use super::create_table::key_attribute;
 use super::describe_table::read_definition;
+use super::left_out::LeftOut;
+use super::writer::next::NextCommand;
 use crate::failure::Failure;
 use crate::output;
+use crate::output::units::count;
 
 /// Interval between checks of an index that is being filled.
 const POLL: Duration = Duration::from_millis(250);
@@ -66,7 +69,7 @@ pub struct Args {
 
 #[derive(Debug, clap::Args)]
 struct NewIndex {
-    /// Add a global index, and wait until it is filled
+    /// Add a global index, wait until it is filled, and count the items whose values don't fit it
     #[arg(long, value_name = "INDEX", requires = "key")]
     add_index: Option<String>,
     /// The partition key of the new index. TYPE is S, N or B. Repeat it for several attributes
@@ -159,11 +162,48 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     }
     let definition = final_definition(args, context).await;
     let definition = definition.map_err(|it| it.with_advice("the changes were made"))?;
+    let mut document = json!({ "table": args.name, "definition": definition });
+    if let Some(index) = &args.index.add_index {
+        let left_out = report_left_out(args, index, &definition["Table"], context).await;
+        document["left_out"] = json!(left_out);
+    }
     output::print(&if context.json() {
-        json!({ "table": args.name, "definition": definition }).to_string()
+        document.to_string()
     } else {
         output::definition::text(&definition)
     })
+}
+
+/// Says how many items the new index has left out. Returns `None` if it has not counted them.
+async fn report_left_out(
+    args: &Args,
+    index: &str,
+    table: &Value,
+    context: &Context,
+) -> Option<u64> {
+    let counted = if args.index.no_wait {
+        Err("--no-wait does not count them".to_owned())
+    } else {
+        let counted = async { LeftOut::of(table, index)?.count(context).await }.await;
+        counted.map_err(|it| format!("their count has failed ({})", it.message))
+    };
+    let list = NextCommand::of_left_out(&args.name, index, context);
+    let remark = match &counted {
+        Ok(0) => return Some(0),
+        Ok(items) => format!(
+            "index {index} has left out {} whose key is empty, too long or of another type: {list} lists them",
+            count(*items, "item")
+        ),
+        Err(why) => format!(
+            "index {index} leaves out items whose values don't fit its key, and {why}: {list} lists them"
+        ),
+    };
+    output::remark(&if context.json() {
+        json!({ "remark": remark }).to_string()
+    } else {
+        remark
+    });
+    counted.ok()
 }
 
 /// The table's definition, once a new index is filled.

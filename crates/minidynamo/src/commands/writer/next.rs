@@ -20,6 +20,15 @@ impl NextCommand {
         }
     }
 
+    /// The command that lists the items that this index has left out.
+    pub(in crate::commands) fn of_left_out(table: &str, index: &str, context: &Context) -> Self {
+        let command = Self {
+            words: vec!["minidynamo".to_owned(), "scan".to_owned()],
+            connection: context.connection_flags.clone(),
+        };
+        command.with(table).with_value("--left-out-of", Some(index))
+    }
+
     /// The command that takes this file.
     pub(in crate::commands) fn of_file(
         verb: Verb,
