@@ -24,6 +24,8 @@ pub(in crate::commands) const DAY_MILLIS: u64 = 24 * 3600 * 1000;
 /// How long a run waits for another run's batch.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(60);
 const FILE: &str = "journal.sqlite";
+/// A member of `Metadata`. It is not taken from the input.
+const PINNED_ID: &str = "JournalId";
 
 const TABLES: &str = "
     CREATE TABLE IF NOT EXISTS about (id TEXT NOT NULL, cleaned_day INTEGER NOT NULL);
@@ -52,6 +54,9 @@ pub(in crate::commands) struct LineId([u8; 28]);
 impl LineId {
     /// The same for all copies of a line, whatever their text or their paths.
     pub(in crate::commands) fn of(table_id: &str, change: &Change) -> Self {
+        if let Some(id) = Self::pinned(change) {
+            return id;
+        }
         let origins = ORIGINS
             .map(|name| change.metadata[name].to_string())
             .concat();
@@ -74,6 +79,17 @@ impl LineId {
         id[4..12].copy_from_slice(&change.key.hash().0.to_be_bytes());
         id[12..].copy_from_slice(&digest.finish().as_ref()[..16]);
         Self(id)
+    }
+
+    /// Makes the line of a plan keep this id, although its images change.
+    pub(super) fn pin(self, change: &mut Change) {
+        let text = base16ct::lower::encode_string(&self.0);
+        change.metadata[PINNED_ID] = serde_json::json!({ "S": text });
+    }
+
+    fn pinned(change: &Change) -> Option<Self> {
+        let bytes = base16ct::lower::decode_vec(change.metadata[PINNED_ID]["S"].as_str()?);
+        bytes.ok()?.try_into().ok().map(Self)
     }
 }
 
