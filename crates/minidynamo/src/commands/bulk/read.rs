@@ -9,10 +9,12 @@ use dynamodb::json::Json;
 use dynamodb::partiql::{BulkStatement, UnseenNames};
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use indicatif::ProgressBar;
-use items::Path;
+use items::{EncodedItem, Path};
+use model::Key;
 use serde_json::{Value, json};
 use transfer::changes::BOTH_IMAGES;
 
+use super::Run;
 use crate::commands::Context;
 use crate::commands::call::{Call, Operation};
 use crate::commands::pages::Page;
@@ -27,20 +29,9 @@ use crate::failure::Failure;
 const READERS: usize = 4;
 
 /// The plan's warnings are about names that no item has.
-pub(super) async fn plan(
-    context: &Context,
-    target: &Target,
-    statement: &BulkStatement,
-    file: File,
-) -> Result<Plan, Failure> {
-    let segment = |number| json!({ "Segment": number, "TotalSegments": READERS });
-    let (operation, requests) = match statement.queries(&target.schema) {
-        Some(queries) => (Operation::Query, queries),
-        None => (Operation::Scan, (0..READERS).map(segment).collect()),
-    };
-    let readers = stream::iter(requests).map(|it| Box::pin(pages(context, target, operation, it)));
-    let mut pages = readers.flatten_unordered(READERS);
-
+pub(super) async fn plan(run: &Run<'_>, file: File) -> Result<Plan, Failure> {
+    let target = &run.target;
+    let statement = &run.statement;
     let mut metadata = Change::metadata_of(&target.id, &target.name, BOTH_IMAGES);
     metadata["BulkId"] = json!({ "S": format!("{:016x}", rand::random::<u64>()) });
     let mut planner = Planner {
@@ -51,11 +42,40 @@ pub(super) async fn plan(
         names: statement.names(),
         plan: NewPlan::new(file, Preview::new(Verb::Bulk, target)),
     };
+    match &run.left {
+        // A few items say nothing about names, and the first plan has checked those.
+        Some(left) => left.read(run, |key, item| planner.add(key, item)).await?,
+        None => read_all(run, &mut planner).await?,
+    }
+    planner
+        .plan
+        .finish(&target.schema)
+        .map_err(|error| unwritable(&error))
+}
+
+/// Reads each item that may match.
+async fn read_all(run: &Run<'_>, planner: &mut Planner<'_>) -> Result<(), Failure> {
+    let target = &run.target;
+    let segment = |number| json!({ "Segment": number, "TotalSegments": READERS });
+    let (operation, requests) = match run.statement.queries(&target.schema) {
+        Some(queries) => (Operation::Query, queries),
+        None => (Operation::Scan, (0..READERS).map(segment).collect()),
+    };
+    let reader = |request| Box::pin(pages(run.context, target, operation, request));
+    let mut pages = stream::iter(requests)
+        .map(reader)
+        .flatten_unordered(READERS);
     let bar = ProgressBar::new_spinner();
     let mut items = 0;
     while let Some(page) = pages.try_next().await? {
         for item in &page.items {
-            planner.add(item.get())?;
+            let json = Json::parse(item.get().as_bytes());
+            let (key, item) = json
+                .and_then(|it| item_file::parse(&it, &target.schema))
+                .map_err(|error| {
+                    Failure::new(format!("can't read the router's answer: {error}"))
+                })?;
+            planner.add(key, item)?;
         }
         items += page.items.len();
         bar.set_message(format!("{items} items read"));
@@ -63,10 +83,7 @@ pub(super) async fn plan(
     if items > 0 {
         planner.plan.preview.warnings = planner.names.warnings();
     }
-    planner
-        .plan
-        .finish(&target.schema)
-        .map_err(|error| unwritable(&error))
+    Ok(())
 }
 
 /// All pages of a request.
@@ -103,11 +120,8 @@ struct Planner<'a> {
 }
 
 impl Planner<'_> {
-    fn add(&mut self, item: &str) -> Result<(), Failure> {
+    fn add(&mut self, key: Key, old: EncodedItem) -> Result<(), Failure> {
         let schema = &self.target.schema;
-        let parsed = Json::parse(item.as_bytes()).and_then(|it| item_file::parse(&it, schema));
-        let (key, old) = parsed
-            .map_err(|error| Failure::new(format!("can't read the router's answer: {error}")))?;
         self.names.see(&old);
         let failed = |error: dynamodb::Error| {
             let cure = self.statement.advice();
