@@ -2,11 +2,10 @@
 
 use std::path::Path;
 
-use serde_json::json;
-
 use super::own_file::{Draft, Kind, OwnFile};
 use super::saved::{Ending, Folder, Record};
 use crate::commands::Context;
+use crate::commands::changes::line::with_count;
 use crate::commands::writer::change::Change;
 use crate::commands::writer::journal::{Journal, LineId};
 use crate::commands::writer::next::NextCommand;
@@ -20,15 +19,20 @@ pub(super) struct Results {
     conflicts: Draft,
 }
 
-/// The paths of the files that have lines.
+/// The paths of the files that have lines, and the numbers of lines.
 #[derive(Default)]
 pub(super) struct Saved {
     pub(super) written: Option<String>,
     pub(super) conflicts: Option<String>,
     pub(super) written_lines: u64,
+    /// Those in the file of conflicts that were certainly not written.
+    pub(super) conflict_lines: u64,
+    pub(super) uncertain_lines: u64,
+    /// Those in neither file.
+    pub(super) dropped_lines: u64,
 }
 
-/// Which lines the runs of a plan have tried.
+/// Which lines of a plan its files account for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Extent {
     /// So a line that was not written is a conflict.
@@ -39,7 +43,7 @@ pub(super) enum Extent {
     Unknown,
 }
 
-#[derive(PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fate {
     Written,
     /// It was written, but its old value is back. So it belongs into both files.
@@ -67,8 +71,17 @@ impl Fate {
         })
     }
 
-    fn is_for_undo(&self) -> bool {
+    fn is_for_undo(self) -> bool {
         matches!(self, Self::Written | Self::Doubted)
+    }
+
+    pub(super) fn is_uncertain(self) -> bool {
+        matches!(self, Self::Doubted | Self::Uncertain)
+    }
+
+    /// Whether its line belongs into the file of conflicts.
+    fn is_left(self, extent: Extent) -> bool {
+        self.is_uncertain() || (self == Self::NotWritten && extent == Extent::All)
     }
 }
 
@@ -104,28 +117,31 @@ impl Results {
         let table_id = record.target().id;
         let fate = |change: &Change| Fate::of(change, &table_id, journal, extent);
         let mut written_lines = 0;
+        let mut left_lines = 0;
+        let mut uncertain_lines = 0;
+        let mut dropped_lines = 0;
         journal.unchanging(|| {
             // Each line names their number, so that `undo` notices a file that was cut off.
             for line in plan.lines()? {
-                written_lines += u64::from(fate(&line?.change)?.is_for_undo());
+                let fate = fate(&line?.change)?;
+                written_lines += u64::from(fate.is_for_undo());
+                left_lines += u64::from(fate.is_left(extent));
+                uncertain_lines += u64::from(fate.is_uncertain());
+                dropped_lines += u64::from(!fate.is_for_undo() && !fate.is_left(extent));
             }
             for line in plan.lines()? {
                 let mut change = line?.change;
                 let fate = fate(&change)?;
                 if fate.is_for_undo() {
-                    let mut counted = change.clone();
-                    counted.metadata["LineCount"] = json!({ "N": written_lines.to_string() });
-                    self.written.add(&counted.line())?;
+                    self.written
+                        .add(&with_count(&change.line(), written_lines)?)?;
                 }
-                match fate {
-                    Fate::Doubted | Fate::Uncertain => {
-                        change.mark_uncertain();
-                        self.conflicts.add(&change.line())?;
-                    }
-                    Fate::NotWritten if extent == Extent::All => {
-                        self.conflicts.add(&change.line())?;
-                    }
-                    Fate::Written | Fate::NotWritten => {}
+                if fate.is_uncertain() {
+                    change.mark_uncertain();
+                }
+                if fate.is_left(extent) {
+                    self.conflicts
+                        .add(&with_count(&change.line(), left_lines)?)?;
                 }
             }
             Ok(())
@@ -143,6 +159,9 @@ impl Results {
             written: self.written.publish(&outdated, &mut note)?,
             conflicts: self.conflicts.publish(&outdated, &mut note)?,
             written_lines,
+            conflict_lines: left_lines - uncertain_lines,
+            uncertain_lines,
+            dropped_lines,
         })
     }
 }
@@ -166,6 +185,7 @@ impl Saved {
             text,
             file: self.written.clone(),
             conflicts_file: self.conflicts.clone(),
+            dropped_lines: Some(self.dropped_lines),
         }
     }
 }

@@ -3,12 +3,11 @@
 //! Each plan has at most one such successor, whose folder is named after it. So the command can be
 //! repeated, and changes no item twice. It takes only lines that were certainly not written.
 
-use futures::{StreamExt as _, stream};
+use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use items::EncodedItem;
 use model::Key;
 use serde_json::json;
 
-use super::ending::repeat_ending;
 use super::own_file::Kind;
 use super::results::{Extent, Fate};
 use super::saved::{Folder, Record};
@@ -36,21 +35,23 @@ pub(super) async fn retry(id: &str, args: &Args, context: &Context) -> Result<()
     if earlier.ending.is_none() {
         let command = NextCommand::new(Verb::Bulk, context).with_value("--continue", Some(id));
         return Err(Failure::usage(format!(
-            "plan {id} is unfinished: run {command} first"
+            "plan {id} is unfinished: run {command} first, or end it with --abandon {id}"
         )));
     }
     let folder = Folder::of(&json!([id, earlier.planned_millis]), args.options.dry_run)?;
     let record = folder.as_ref().map(Folder::record).transpose()?.flatten();
-    if let Some(record) = &record
-        && let Some(ending) = &record.ending
-    {
-        return repeat_ending(record, ending);
-    }
     let mut run = Run::new(&earlier.request, args, context).await?;
-    if let Some((folder, record)) = folder.as_ref().zip(record) {
+    let left = Left::by(&earlier, &run).await.map_err(not_begun)?;
+    if let Some((folder, mut record)) = folder.as_ref().zip(record) {
+        // That plan may have been made on a copy of the cluster.
+        for file in left.uncertain_files {
+            if !record.uncertain_files.contains(&file) {
+                record.uncertain_files.push(file);
+            }
+        }
         return run.go_on(folder, record).await;
     }
-    run.left = Some(Left::by(&earlier, &run).map_err(not_begun)?);
+    run.left = Some(left);
     match folder {
         Some(folder) if !args.options.dry_run => run.begin(&folder, earlier.request, None).await,
         _ => run.try_out().await,
@@ -58,7 +59,7 @@ pub(super) async fn retry(id: &str, args: &Args, context: &Context) -> Result<()
 }
 
 impl Left {
-    fn by(plan: &Record, run: &Run<'_>) -> Result<Self, Failure> {
+    async fn by(plan: &Record, run: &Run<'_>) -> Result<Self, Failure> {
         let refused = |problem: &str| {
             let id = &plan.id;
             Failure::usage(format!("can't retry plan {id}, because {problem}"))
@@ -77,11 +78,8 @@ impl Left {
         let preview = Preview::new(Verb::Bulk, &run.target);
         let lines = Plan::open(file, &run.target.schema, preview)?;
         let mut uncertain_files = plan.uncertain_files.clone();
-        for line in lines.lines()? {
-            if matches!(fate(&line?.change, run)?, Fate::Doubted | Fate::Uncertain) {
-                uncertain_files.push(path);
-                break;
-            }
+        if has_uncertain(&lines, run).await? {
+            uncertain_files.push(path);
         }
         Ok(Self {
             lines,
@@ -95,22 +93,49 @@ impl Left {
         run: &Run<'_>,
         mut take: impl FnMut(Key, EncodedItem) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
-        let reads = stream::iter(self.lines.lines()?).map(|line| async move {
-            let change = line?.change;
-            if fate(&change, run)? != Fate::NotWritten {
-                return Ok(None);
-            }
-            let item = run.target.read_item(run.context, &change).await?;
-            Ok::<_, Failure>(Some(change.key).zip(item))
-        });
-        let mut items = reads.buffered(MAX_READS);
-        while let Some(found) = items.next().await {
-            if let Some((key, item)) = found? {
-                take(key, item)?;
-            }
+        let mut items = present_items(&self.lines, Fate::NotWritten, run)?;
+        while let Some((line, item)) = items.try_next().await? {
+            take(line.key, item)?;
         }
         Ok(())
     }
+}
+
+/// Also names each item that lacks what `apply` has written, because its line has no mark.
+///
+/// That `apply` may have run on a copy of the cluster. The item of a conflict need not have its old
+/// values then, so only the new ones show that the line is written.
+async fn has_uncertain(lines: &Plan, run: &Run<'_>) -> Result<bool, Failure> {
+    let mut is_any = false;
+    for line in lines.lines()? {
+        is_any |= fate(&line?.change, run)?.is_uncertain();
+    }
+    let mut applied = present_items(lines, Fate::Written, run)?;
+    while let Some((line, item)) = applied.try_next().await? {
+        if !line.has_new_values(&item) {
+            run.remark(&format!("uncertain {}", line.shown_key()));
+            is_any = true;
+        }
+    }
+    Ok(is_any)
+}
+
+/// The lines with this fate, each with its item. It skips a line whose item is gone.
+fn present_items(
+    lines: &Plan,
+    wanted: Fate,
+    run: &Run<'_>,
+) -> Result<impl Stream<Item = Result<(Change, EncodedItem), Failure>> + Unpin, Failure> {
+    let reads = stream::iter(lines.lines()?).map(move |line| async move {
+        let change = line?.change;
+        if fate(&change, run)? != wanted {
+            return Ok(None);
+        }
+        let item = run.target.read_item(run.context, &change).await?;
+        Ok::<_, Failure>(item.map(|it| (change, it)))
+    });
+    let found = reads.buffered(MAX_READS);
+    Ok(found.try_filter_map(|it| std::future::ready(Ok(it))))
 }
 
 /// The journal also knows the lines that `apply` has written since.

@@ -50,6 +50,10 @@ pub(super) struct Record {
     /// If it retries conflicts: the files in which the plans before it have left uncertain lines.
     #[serde(default)]
     pub(super) uncertain_files: Vec<String>,
+    /// Whether its unwritten lines are conflicts even if it is abandoned. That holds once a run has
+    /// tried all lines, and for a plan that retries conflicts.
+    #[serde(default)]
+    pub(super) lists_unwritten: bool,
     /// `None` while it is unfinished.
     pub(super) ending: Option<Ending>,
 }
@@ -60,6 +64,8 @@ pub(super) struct Ending {
     pub(super) text: String,
     pub(super) file: Option<String>,
     pub(super) conflicts_file: Option<String>,
+    /// The unwritten lines that are in neither file. `None` if 0.7.0 has ended the plan.
+    pub(super) dropped_lines: Option<u64>,
 }
 
 /// The folder of a plan, which this run has locked.
@@ -82,6 +88,7 @@ impl Record {
             planned_millis: moment::now(),
             files: Vec::new(),
             uncertain_files: Vec::new(),
+            lists_unwritten: false,
             ending: None,
         }
     }

@@ -15,6 +15,10 @@ use crate::commands::changes::line::Kind;
 pub(in crate::commands) const ORIGINS: [&str; 2] = ["WriteTimestampMicros", "BulkId"];
 pub(super) const UNCERTAIN: &str = "Uncertain";
 pub(super) const WHOLE_ITEM: &str = "WholeItem";
+/// A folded line's start has the values of several images, so no item may equal it as a whole.
+pub(super) const MIXED: &str = "Mixed";
+/// The parts of a folded line. They are not taken from the input.
+const PINNED_PARTS: &str = "JournalPaths";
 
 #[derive(Debug, Clone)]
 pub(in crate::commands) struct Change {
@@ -144,6 +148,14 @@ impl Change {
         }
     }
 
+    /// The image with which the write compares the item. No item is replaced for a [`MIXED`] one.
+    pub(super) fn accepted(&self, direction: Direction) -> Option<&EncodedItem> {
+        if self.paths.is_none() && self.metadata[MIXED]["BOOL"] == true {
+            return self.wanted(direction);
+        }
+        self.expected(direction)
+    }
+
     /// The image that the item gets.
     pub(super) fn wanted(&self, direction: Direction) -> Option<&EncodedItem> {
         match direction {
@@ -158,6 +170,23 @@ impl Change {
         images.map_or_else(Vec::new, |(old, new)| {
             paths::differences(&old.decode(), &new.decode())
         })
+    }
+
+    /// The paths that the journal marks, in order. Unless they are pinned, they are its differences.
+    pub(super) fn parts(&self) -> Vec<Path> {
+        let Some(pinned) = self.metadata[PINNED_PARTS]["L"].as_array() else {
+            return self.differences();
+        };
+        let parse = |text: &Value| paths::parse(text["S"].as_str()?).ok();
+        // Without parts, the line has one mark.
+        let parts: Option<_> = pinned.iter().map(parse).collect();
+        parts.unwrap_or_default()
+    }
+
+    /// Makes the line of a plan keep these parts, although its images change.
+    pub(super) fn pin_parts(&mut self, parts: &[Path]) {
+        let texts = parts.iter().map(|it| json!({ "S": paths::text(it) }));
+        self.metadata[PINNED_PARTS] = json!({ "L": texts.collect::<Value>() });
     }
 
     /// Whether its images differ in more paths than a request can list.
@@ -177,6 +206,18 @@ impl Change {
         let new = new.decode();
         let differs = |path: &&Path| paths::get(&old, path) != paths::get(&new, path);
         chosen.iter().filter(differs).cloned().collect()
+    }
+
+    /// Whether this item equals the new image at the line's paths.
+    pub(in crate::commands) fn has_new_values(&self, item: &EncodedItem) -> bool {
+        let (Some(new), Some(chosen)) = (&self.new, &self.paths) else {
+            return self.new.as_ref() == Some(item);
+        };
+        let new = new.decode();
+        let item = item.decode();
+        chosen
+            .iter()
+            .all(|path| paths::get(&new, path) == paths::get(&item, path))
     }
 
     pub(in crate::commands) fn shown_key(&self) -> String {
