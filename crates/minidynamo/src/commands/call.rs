@@ -162,7 +162,7 @@ pub(super) fn parse<'a, T: Deserialize<'a>>(response: &'a [u8]) -> Result<T, Fai
     serde_json::from_slice(response).map_err(|error| unreadable(&error))
 }
 
-pub(super) fn unreadable(error: &serde_json::Error) -> Failure {
+pub(super) fn unreadable(error: &impl std::fmt::Display) -> Failure {
     Failure::new(format!(
         "can't read the router's answer: {error}; use the command of its version"
     ))
@@ -228,13 +228,13 @@ mod tests {
     #[test]
     fn the_client_repeats_each_operation_that_only_reads() {
         use Operation::{
-            BatchExecuteStatement, BatchWriteItem, EndChanges, ExecuteStatement,
+            BatchExecuteStatement, BatchInsertItem, BatchWriteItem, EndChanges, ExecuteStatement,
             ExecuteTransaction, GetChanges,
         };
         for &operation in Operation::ALL {
             let expected = match operation {
                 BatchExecuteStatement | ExecuteStatement | ExecuteTransaction => false,
-                BatchWriteItem | EndChanges | GetChanges => true,
+                BatchInsertItem | BatchWriteItem | EndChanges | GetChanges => true,
                 _ => operation.right() == dynamodb::access::Right::Read,
             };
             assert_eq!(

@@ -3,16 +3,16 @@
 //! An item that is older than an index may have a value that does not fit it, such as NULL or an
 //! empty string as its key. The item may keep that value, but no write can give it to an item.
 
-use dynamodb::item_file;
-use dynamodb::json::Json;
+use std::pin::pin;
+
+use futures::TryStreamExt as _;
 use items::{EncodedItem, KeyAttribute, KeySchema};
 use model::{Distance, Index, Projected, Vector};
 use serde_json::{Map, Value, json};
 use transfer::Schema;
 
-use super::Context;
-use super::call::{Call, Operation};
-use super::pages::Page;
+use super::call::Operation;
+use super::{Context, pages};
 use crate::failure::Failure;
 
 /// Tells whether one index has left an item out.
@@ -42,10 +42,7 @@ impl LeftOut {
 
     /// `item` is DynamoDB's JSON.
     pub(super) fn includes(&self, item: &str) -> Result<bool, Failure> {
-        let json = Json::parse(item.as_bytes());
-        let (_, item) = json
-            .and_then(|it| item_file::parse(&it, &self.schema))
-            .map_err(|error| Failure::new(format!("can't read the router's answer: {error}")))?;
+        let (_, item) = pages::parse_item(item, &self.schema)?;
         Ok(unfit_attributes(&self.index, &item).next().is_some())
     }
 
@@ -59,25 +56,19 @@ impl LeftOut {
             .zip(needed.iter().map(|it| json!(it)))
             .collect();
         let projection: Vec<_> = names.keys().map(String::as_str).collect();
-        let mut request = json!({
-            "TableName": self.table,
-            "ConsistentRead": true,
+        let request = json!({
             "ProjectionExpression": projection.join(","),
             "ExpressionAttributeNames": names,
         });
+        let scan = pages::consistent(context, &self.table, Operation::Scan, request);
+        let mut scan = pin!(scan);
         let mut count = 0;
-        loop {
-            let call = Call::new(&context.client, Operation::Scan, &request);
-            let page = call.repeated_for(context.admin_timeout).parsed().await;
-            let page: Page = page.map_err(Failure::without_codes)?;
+        while let Some(page) = scan.try_next().await? {
             for item in &page.items {
                 count += u64::from(self.includes(item.get())?);
             }
-            match page.last_evaluated_key {
-                Some(key) => request["ExclusiveStartKey"] = key,
-                None => return Ok(count),
-            }
         }
+        Ok(count)
     }
 }
 
@@ -201,11 +192,7 @@ mod tests {
     #[test]
     fn an_item_may_keep_such_a_value_but_not_get_it() {
         let schema = key_schema(&table()).unwrap();
-        let encoded = |attributes| {
-            let text = item(attributes);
-            let json = Json::parse(text.as_bytes()).unwrap();
-            item_file::parse(&json, &schema).unwrap().1
-        };
+        let encoded = |attributes| pages::parse_item(&item(attributes), &schema).unwrap().1;
         let wanted = encoded(json!({"a": {"S": ""}}));
         for (present, is_refused) in [
             (None, true),

@@ -1,11 +1,17 @@
 //! Responses of DynamoDB's protocol that come in pages.
 
 use client::Client;
+use dynamodb::item_file;
+use dynamodb::json::Json;
+use futures::{Stream, stream};
+use items::{EncodedItem, KeySchema};
+use model::Key;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-use super::call::{Call, Operation, parse};
+use super::Context;
+use super::call::{Call, Operation, parse, unreadable};
 use crate::failure::Failure;
 
 /// A page of items. They stay text, because a tree of JSON takes a hundred times as much memory.
@@ -24,6 +30,36 @@ impl Page {
         let items = self.items.iter();
         items.map(|item| parse(item.get().as_bytes()))
     }
+}
+
+/// Reads an item or a key of a router's answer.
+pub(super) fn parse_item(text: &str, schema: &KeySchema) -> Result<(Key, EncodedItem), Failure> {
+    let item = Json::parse(text.as_bytes()).and_then(|it| item_file::parse(&it, schema));
+    item.map_err(|error| unreadable(&error))
+}
+
+/// All pages of a `Scan` or a `Query`, read consistently.
+pub(super) fn consistent<'a>(
+    context: &'a Context,
+    table: &str,
+    operation: Operation,
+    mut request: Value,
+) -> impl Stream<Item = Result<Page, Failure>> + use<'a> {
+    request["TableName"] = table.into();
+    request["ConsistentRead"] = true.into();
+    stream::try_unfold(Some(request), move |request| async move {
+        let Some(mut request) = request else {
+            return Ok(None);
+        };
+        let call = Call::new(&context.client, operation, &request);
+        let page = call.repeated_for(context.admin_timeout).parsed().await;
+        let mut page: Page = page.map_err(Failure::without_codes)?;
+        let next = page.last_evaluated_key.take().map(|key| {
+            request["ExclusiveStartKey"] = key;
+            request
+        });
+        Ok(Some((page, next)))
+    })
 }
 
 /// The names of all tables, without index tables.

@@ -4,10 +4,8 @@
 
 use std::fs::File;
 
-use dynamodb::item_file;
-use dynamodb::json::Json;
 use dynamodb::partiql::{BulkStatement, UnseenNames};
-use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use indicatif::ProgressBar;
 use items::{EncodedItem, Path};
 use model::Key;
@@ -15,9 +13,8 @@ use serde_json::{Value, json};
 use transfer::changes::BOTH_IMAGES;
 
 use super::Run;
-use crate::commands::Context;
-use crate::commands::call::{Call, Operation};
-use crate::commands::pages::Page;
+use crate::commands::call::Operation;
+use crate::commands::pages;
 use crate::commands::writer::Verb;
 use crate::commands::writer::change::{Change, shown_key};
 use crate::commands::writer::plan::{NewPlan, Plan};
@@ -61,7 +58,14 @@ async fn read_all(run: &Run<'_>, planner: &mut Planner<'_>) -> Result<(), Failur
         Some(queries) => (Operation::Query, queries),
         None => (Operation::Scan, (0..READERS).map(segment).collect()),
     };
-    let reader = |request| Box::pin(pages(run.context, target, operation, request));
+    let reader = |request| {
+        Box::pin(pages::consistent(
+            run.context,
+            &target.name,
+            operation,
+            request,
+        ))
+    };
     let mut pages = stream::iter(requests)
         .map(reader)
         .flatten_unordered(READERS);
@@ -69,12 +73,7 @@ async fn read_all(run: &Run<'_>, planner: &mut Planner<'_>) -> Result<(), Failur
     let mut items = 0;
     while let Some(page) = pages.try_next().await? {
         for item in &page.items {
-            let json = Json::parse(item.get().as_bytes());
-            let (key, item) = json
-                .and_then(|it| item_file::parse(&it, &target.schema))
-                .map_err(|error| {
-                    Failure::new(format!("can't read the router's answer: {error}"))
-                })?;
+            let (key, item) = pages::parse_item(item.get(), &target.schema)?;
             planner.add(key, item)?;
         }
         items += page.items.len();
@@ -84,30 +83,6 @@ async fn read_all(run: &Run<'_>, planner: &mut Planner<'_>) -> Result<(), Failur
         planner.plan.preview.warnings = planner.names.warnings();
     }
     Ok(())
-}
-
-/// All pages of a request.
-fn pages<'a>(
-    context: &'a Context,
-    target: &Target,
-    operation: Operation,
-    mut request: Value,
-) -> impl Stream<Item = Result<Page, Failure>> + use<'a> {
-    request["TableName"] = target.name.as_str().into();
-    request["ConsistentRead"] = true.into();
-    stream::try_unfold(Some(request), move |request| async move {
-        let Some(mut request) = request else {
-            return Ok(None);
-        };
-        let call = Call::new(&context.client, operation, &request);
-        let page = call.repeated_for(context.admin_timeout).parsed().await;
-        let mut page: Page = page.map_err(Failure::without_codes)?;
-        let next = page.last_evaluated_key.take().map(|key| {
-            request["ExclusiveStartKey"] = key;
-            request
-        });
-        Ok(Some((page, next)))
-    })
 }
 
 struct Planner<'a> {

@@ -7,6 +7,7 @@ use items::EncodedItem;
 use serde_json::value::RawValue;
 
 use super::line::Line;
+use crate::commands::call::unreadable;
 use crate::failure::Failure;
 
 #[derive(Debug, Default, clap::Args)]
@@ -105,7 +106,7 @@ impl Conditions {
 
 fn read(image: &RawValue) -> Result<EncodedItem, Failure> {
     let item = Json::parse(image.get().as_bytes()).and_then(|it| item_file::read(&it));
-    item.map_err(|error| Failure::new(format!("can't read the router's answer: {error}")))
+    item.map_err(|error| unreadable(&error))
 }
 
 fn in_flag(flag: &str, error: &dynamodb::Error) -> Failure {

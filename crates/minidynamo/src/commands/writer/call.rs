@@ -69,6 +69,8 @@ pub(super) struct Call {
     pub(super) course: Course,
     /// The write that the journal has as begun for this call.
     pub(super) attempt: Option<Attempt>,
+    /// The line's entry without that write.
+    pub(super) before: Progress,
     /// That write may have been applied, or still may be.
     pub(super) is_in_doubt: bool,
 }
@@ -96,8 +98,14 @@ impl Call {
 
 impl Writer<'_> {
     pub(super) async fn call(&self, call: &mut Call) -> End {
-        let ended = self.follow_course(call).await;
-        ended.unwrap_or_else(|failure| call.end_after(failure))
+        match self.follow_course(call).await {
+            // The write before this one may have caused the conflict.
+            Ok(End::Conflict) if self.statement.is_some() && call.before.begun.is_some() => {
+                End::Uncertain
+            }
+            Ok(end) => end,
+            Err(failure) => call.end_after(failure),
+        }
     }
 
     async fn follow_course(&self, call: &mut Call) -> Result<End, Failure> {
@@ -126,8 +134,8 @@ impl Writer<'_> {
                 return Ok(end);
             }
             let progress = Progress {
-                marks: Vec::new(),
                 begun: call.attempt.take(),
+                ..Progress::default()
             };
             call.course = progress.course(&call.change, self.caution(), self.new_attempt());
             call.is_in_doubt = false;
@@ -203,7 +211,7 @@ impl Writer<'_> {
             let usable = call
                 .attempt
                 .filter(|it| call.is_in_doubt || !(is_spent || is_old(it)));
-            let attempt = usable.map_or_else(|| self.begin_again(call.id), Ok)?;
+            let attempt = usable.map_or_else(|| self.begin_again(call), Ok)?;
             call.attempt = Some(attempt);
 
             let more =
@@ -239,9 +247,15 @@ impl Writer<'_> {
         }
     }
 
-    fn begin_again(&self, line: LineId) -> Result<Attempt, Failure> {
+    /// The call's attempt, if it has one, has certainly failed.
+    fn begin_again(&self, call: &mut Call) -> Result<Attempt, Failure> {
         let attempt = self.new_attempt();
-        let note = || self.journal.change(line, |it| it.begin(attempt));
+        let note = || {
+            self.journal.change(call.id, |progress| {
+                progress.withdraw(call.attempt, &call.before);
+                call.before = progress.begin(attempt);
+            })
+        };
         self.journal.batch(note).map(|()| attempt)
     }
 
@@ -261,7 +275,7 @@ impl Writer<'_> {
         members["TableId"] = self.target.id.as_str().into();
         members["Overwrite"] = self.overwrites.into();
         let direction = self.verb.direction();
-        let mut expected = change.expected(direction).cloned();
+        let mut expected = change.accepted(direction).cloned();
         let mut wanted = change.wanted(direction).cloned();
         if let Some(changed) = &change.paths {
             let checked = self.statement.map_or_default(BulkStatement::checked);

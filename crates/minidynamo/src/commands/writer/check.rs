@@ -6,7 +6,7 @@ use model::limits::MAX_ITEM_BYTES;
 use serde_json::Value;
 use transfer::changes::{BOTH_IMAGES, Export, NEW_IMAGE};
 
-use super::change::{Change, ORIGINS, UNCERTAIN, WHOLE_ITEM};
+use super::change::{Change, MIXED, ORIGINS, UNCERTAIN, WHOLE_ITEM};
 use super::target::Target;
 use super::{Direction, shown};
 
@@ -65,15 +65,17 @@ impl Checker<'_> {
     /// The `Metadata` for the plan.
     fn metadata(&self, given: &Value, export: Option<&Export>) -> Result<Value, String> {
         let text = |name: &str| given[name]["S"].as_str();
-        let view = text("View").or(export.map(|it| it.view.as_str())).ok_or(
-            "its Metadata names no View, so updates could look like inserts: give lines of \
-             `minidynamo changes`, or the export's folder with manifest-summary.json",
-        )?;
-        self.check_view(view)?;
+        let view = text("View").or(export.map(|it| it.view.as_str()));
         let id = text("TableId").or(export.map(|it| it.table_id.as_str()));
-        let id = id.ok_or("its Metadata has no TableId")?;
         let name = text("TableName").or(export.map(|it| it.table.as_str()));
-        let name = name.ok_or("its Metadata has no TableName")?;
+        let (Some(view), Some(id), Some(name)) = (view, id, name) else {
+            return Err(lacking([
+                ("View", view),
+                ("TableId", id),
+                ("TableName", name),
+            ]));
+        };
+        self.check_view(view)?;
         if id != self.target.id && self.from_table != Some(name) {
             let name = shown(name);
             return Err(format!(
@@ -85,7 +87,7 @@ impl Checker<'_> {
         let mut metadata = Change::metadata_of(id, name, view);
         for name in ORIGINS
             .into_iter()
-            .chain(["EventName", UNCERTAIN, WHOLE_ITEM])
+            .chain(["EventName", MIXED, UNCERTAIN, WHOLE_ITEM])
         {
             if let Some(value) = given.get(name) {
                 metadata[name] = value.clone();
@@ -125,6 +127,18 @@ impl Checker<'_> {
         };
         Err(problem.to_owned())
     }
+}
+
+/// Names each of these members of `Metadata` that has no value.
+fn lacking(members: [(&str, Option<&str>); 3]) -> String {
+    let missing = members.iter().filter(|(_, value)| value.is_none());
+    let names: Vec<_> = missing.map(|(name, _)| *name).collect();
+    format!(
+        "its Metadata lacks {}: give lines of `minidynamo changes`, or an export's folder with \
+         manifest-summary.json; lines of your own need each as {{\"S\": ...}}, with the View \
+         {BOTH_IMAGES} and the TableId of `minidynamo describe-table`",
+        names.join(", ")
+    )
 }
 
 /// A misspelt or hidden `OldImage` would turn an update into an insert, whose item gets deleted.

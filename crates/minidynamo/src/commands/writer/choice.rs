@@ -66,10 +66,7 @@ impl Choice {
         match self {
             Self::OfLines | Self::WholeItems => Comparison::Whole,
             Self::All => Comparison::AllPaths,
-            Self::Named { paths: named, .. } => {
-                let named = paths::outermost(named.clone());
-                Comparison::NamedPaths(named.iter().map(paths::text).collect())
-            }
+            Self::Named { .. } => Comparison::NamedPaths,
         }
     }
 

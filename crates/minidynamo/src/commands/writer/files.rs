@@ -187,7 +187,13 @@ pub(super) async fn read_plan(
             choice.see(&change);
             folds.add(&change)
         })?;
-        let mut take = |change| take(&mut choice, change);
+        let mut take = |change: Change| {
+            // The fold knows whether the key has had no item in between.
+            if change.is_chosen() {
+                return take(&mut Choice::WholeItems, change);
+            }
+            take(&mut choice, change)
+        };
         folds.each_line(read_item, &mut take).await?;
         gaps
     } else {

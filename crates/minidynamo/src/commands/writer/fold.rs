@@ -4,6 +4,7 @@
 //! The command reads the item, and makes the line start from [the image that it has](Start). The write
 //! is conditional as ever. The lines lie in a temporary database, and are read one at a time.
 
+mod parts;
 mod start;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -11,6 +12,7 @@ use indicatif::ProgressBar;
 use items::EncodedItem;
 use rusqlite::{Connection, params};
 
+use self::parts::Parts;
 pub(super) use self::start::Comparison;
 use self::start::Start;
 use super::Direction;
@@ -102,29 +104,24 @@ impl<'a> Folds<'a> {
         if let Some(metadata) = line.metadata.as_object_mut() {
             metadata.remove("EventName");
         }
-        // The journal must know the line again, whichever image a later run starts from. Its marks
-        // fit only the paths of one start, so each choice of paths has an entry of its own.
-        let scope = match &self.comparison {
-            Comparison::NamedPaths(texts) => format!("{} {}", self.target.id, texts.join(" ")),
-            Comparison::Whole | Comparison::AllPaths => self.target.id.clone(),
-        };
-        LineId::of(&scope, &line).pin(&mut line);
+        // The journal must know the line again, whichever image a later run starts from.
+        LineId::of(&self.target.id, &line).pin(&mut line);
 
-        let mut start = Start::new(line.wanted(self.direction), present, &self.comparison);
+        let mut parts = Parts::default();
+        let mut start = Start::new(&line, self.direction, present, self.comparison);
         let mut select = self.database.prepare_cached(match self.direction {
             Direction::Forward => OLDEST_FIRST,
             Direction::Backward => NEWEST_FIRST,
         })?;
         for text in select.query_map([key], |row| row.get::<_, String>(0))? {
             let step = read_line(&text?, &self.target.schema)?;
-            start.see(step.expected(self.direction));
-            start.see(step.wanted(self.direction));
+            for image in [step.expected(self.direction), step.wanted(self.direction)] {
+                start.see(image);
+                parts.see(image);
+            }
         }
-        let image = start.image();
-        match self.direction {
-            Direction::Forward => line.old = image,
-            Direction::Backward => line.new = image,
-        }
+        start.give_to(&mut line, self.direction);
+        line.pin_parts(&parts.finish());
         Ok(line)
     }
 

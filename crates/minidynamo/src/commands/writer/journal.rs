@@ -26,6 +26,9 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(60);
 const FILE: &str = "journal.sqlite";
 /// A member of `Metadata`. It is not taken from the input.
 const PINNED_ID: &str = "JournalId";
+/// A `begun_direction`: forward, with an [earlier doubt](Progress::has_earlier_doubt). No run repeats
+/// a write in the other direction.
+const FORWARD_AFTER_DOUBT: u8 = 3;
 
 const TABLES: &str = "
     CREATE TABLE IF NOT EXISTS about (id TEXT NOT NULL, cleaned_day INTEGER NOT NULL);
@@ -247,7 +250,10 @@ impl Journal {
             line.0,
             (moment::now() / DAY_MILLIS).cast_signed(),
             progress.marks,
-            begun.map(|it| it.direction as u8),
+            begun.map(|it| match it.direction {
+                Direction::Forward if progress.has_earlier_doubt => FORWARD_AFTER_DOUBT,
+                direction => direction as u8,
+            }),
             begun.map(|it| it.token.to_be_bytes()),
             begun.map(|it| it.issued_millis.cast_signed()),
             begun.and_then(|it| it.scope),
@@ -284,9 +290,11 @@ fn progress_in(row: &rusqlite::Row<'_>) -> rusqlite::Result<Progress> {
             scope: row.get(4)?,
         })
     };
+    let direction: Option<u8> = row.get(1)?;
     Ok(Progress {
         marks: row.get(0)?,
-        begun: row.get::<_, Option<u8>>(1)?.map(attempt).transpose()?,
+        begun: direction.map(attempt).transpose()?,
+        has_earlier_doubt: direction == Some(FORWARD_AFTER_DOUBT),
     })
 }
 

@@ -1,5 +1,7 @@
 //! What earlier runs have done with a line, and what that leaves for this run. It does no I/O.
 
+use std::collections::BTreeSet;
+use std::iter::successors;
 use std::ops::Range;
 
 use dynamodb::replace::paths;
@@ -15,12 +17,14 @@ const REPEATABLE_MILLIS: u64 = REQUEST_WINDOW_MILLIS - 20_000;
 /// The journal's entry for a line.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(in crate::commands) struct Progress {
-    /// For each of the line's [differences](Change::differences), the [`Direction`] in which it was
+    /// For each of the line's [parts](Change::parts), the [`Direction`] in which it was
     /// finished last, or 0. An insert or a delete has one mark.
     pub(super) marks: Vec<u8>,
     /// A write that was begun, and whose outcome is not known. `bulk` also keeps one for a finished
     /// line whose old value is back.
     pub(in crate::commands) begun: Option<Attempt>,
+    /// That write has taken the place of another one whose outcome is not known.
+    pub(super) has_earlier_doubt: bool,
 }
 
 /// The identity of a write, by which its shard recognises a repetition.
@@ -96,6 +100,23 @@ impl Progress {
             && !mutant!(JournalForgetsFinished)
     }
 
+    /// Makes the marks fit the line's parts.
+    pub(super) fn fit(&mut self, change: &Change, direction: Direction) {
+        if !self.marks.is_empty() && !self.is_finished(direction) {
+            self.resize(change.parts().len(), direction);
+        }
+    }
+
+    /// A run with other exports, or of 0.7.0, may have had other parts. Each of its marks may then
+    /// stand for any part.
+    fn resize(&mut self, parts: usize, direction: Direction) {
+        if self.marks.len() != parts.max(1) {
+            let own = self.marks.iter().find(|it| **it == direction as u8);
+            let mark = own.or(self.marks.iter().max()).copied().unwrap_or(0);
+            self.marks = vec![mark; parts.max(1)];
+        }
+    }
+
     /// The line with those of its paths that earlier runs have finished. `None` if there are none.
     pub(super) fn finished_part(&self, change: &Change, direction: Direction) -> Option<Change> {
         if !self.has_valid_marks(direction) {
@@ -105,7 +126,7 @@ impl Progress {
         if self.is_finished(direction) {
             return Some(part);
         }
-        let parts = change.differences();
+        let parts = change.parts();
         let chosen = change.paths.as_deref().unwrap_or(&parts);
         let finished = chosen
             .iter()
@@ -126,7 +147,7 @@ impl Progress {
         }
         let is_finished =
             |marks: &[u8]| !marks.is_empty() && marks.iter().all(|it| *it == direction as u8);
-        let parts = change.differences();
+        let parts = change.parts();
         let Some(chosen) = &mut change.paths else {
             return true;
         };
@@ -139,10 +160,28 @@ impl Progress {
         !chosen.is_empty()
     }
 
-    /// Notes a write before it is sent.
-    pub(super) fn begin(&mut self, attempt: Attempt) {
+    /// Notes a write before it is sent. Returns the entry without it.
+    pub(super) fn begin(&mut self, attempt: Attempt) -> Self {
+        let before = self.clone();
         self.forget_invalid_marks(attempt.direction);
-        self.begun = Some(attempt);
+        self.has_earlier_doubt = self.begun.replace(attempt).is_some();
+        before
+    }
+
+    /// The entry without its begun write, for a later run that repeats this write.
+    pub(super) fn before_repeated(&self) -> Self {
+        Self {
+            begun: self.begun.filter(|_| self.has_earlier_doubt),
+            ..self.clone()
+        }
+    }
+
+    /// Notes that a write has certainly failed. That says nothing about an earlier one, so the entry
+    /// becomes as `before`, unless another run has begun the line meanwhile.
+    pub(super) fn withdraw(&mut self, attempt: Option<Attempt>, before: &Self) {
+        if attempt.is_some() && self.begun == attempt {
+            self.clone_from(before);
+        }
     }
 
     /// They would count again once the other direction's write is no longer noted.
@@ -163,16 +202,24 @@ impl Progress {
     pub(super) fn finish(&mut self, change: &Change, direction: Direction) {
         self.forget_invalid_marks(direction);
         self.begun = None;
-        let parts = change.differences();
-        self.marks.resize(parts.len().max(1), 0);
-        let Some(chosen) = &change.paths else {
+        self.has_earlier_doubt = false;
+        let parts = change.parts();
+        self.resize(parts.len(), direction);
+        let Some(chosen) = change.paths.as_ref().filter(|_| !parts.is_empty()) else {
             self.marks.fill(direction as u8);
             return;
         };
+        // A folded line also has parts in which only its other images differ.
+        let open = open_attributes(change, chosen);
+        for (mark, part) in self.marks.iter_mut().zip(&parts) {
+            if !open.contains(&part.attribute) {
+                *mark = direction as u8;
+            }
+        }
         for path in chosen {
             self.marks[within(&parts, path)].fill(direction as u8);
             // A map that the other direction has finished no longer has that direction's value.
-            for map in std::iter::successors(paths::parent(path), paths::parent) {
+            for map in successors(paths::parent(path), paths::parent) {
                 if let Ok(position) = parts.binary_search(&map)
                     && self.marks[position] != direction as u8
                 {
@@ -211,6 +258,15 @@ impl Progress {
             Caution::AtMostOnce => Course::Uncertain,
         }
     }
+}
+
+/// The attributes in which the line's images differ outside the chosen paths.
+fn open_attributes(change: &Change, chosen: &[Path]) -> BTreeSet<String> {
+    let chosen = BTreeSet::from_iter(chosen);
+    let is_chosen =
+        |path: &Path| successors(Some(path.clone()), paths::parent).any(|it| chosen.contains(&it));
+    let open = change.differences().into_iter().filter(|it| !is_chosen(it));
+    open.map(|it| it.attribute).collect()
 }
 
 /// The positions of the parts that lie within this path. The parts of a [wide](Change::is_wide) line

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use client::Reason;
 use dynamodb::item_file;
-use dynamodb::json::Json;
 use dynamodb::replace::{Outcome, paths};
 use futures::future::join_all;
 use items::EncodedItem;
@@ -21,6 +20,7 @@ use super::change::{Change, text_of};
 use super::held_back::is_back;
 use super::write::Writer;
 use crate::commands::call::{self, Operation};
+use crate::commands::pages::parse_item;
 use crate::failure::Failure;
 
 /// The most keys that a `BatchGetItem` takes. Its response has at most 16 MiB of items.
@@ -97,11 +97,11 @@ impl Writer<'_> {
             .map(|it| (it.change.key.clone(), None))
             .collect();
         for text in batch.responses.into_values().flatten() {
-            let (key, item) = self.parse_item(&text)?;
+            let (key, item) = parse_item(text.get(), &self.target.schema)?;
             found.insert(key, Some(item));
         }
         for text in batch.unprocessed_keys.into_values().flat_map(|it| it.keys) {
-            found.remove(&self.parse_item(&text)?.0);
+            found.remove(&parse_item(text.get(), &self.target.schema)?.0);
         }
         Ok(found)
     }
@@ -122,11 +122,5 @@ impl Writer<'_> {
             }
         }
         Ok(false)
-    }
-
-    fn parse_item(&self, text: &RawValue) -> Result<(Key, EncodedItem), Failure> {
-        let json = Json::parse(text.get().as_bytes());
-        json.and_then(|it| item_file::parse(&it, &self.target.schema))
-            .map_err(|error| Failure::new(format!("can't read the router's answer: {error}")))
     }
 }

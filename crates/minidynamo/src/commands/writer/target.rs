@@ -2,15 +2,16 @@
 
 use client::Reason;
 use dynamodb::item_file;
-use dynamodb::json::Json;
 use items::{EncodedItem, KeySchema};
 use model::Index;
+use serde::Deserialize;
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use super::change::{Change, add_item};
 use super::expiry::Expiry;
 use crate::commands::call::{Call, Operation};
-use crate::commands::{Context, left_out};
+use crate::commands::{Context, left_out, pages};
 use crate::failure::Failure;
 use crate::output;
 
@@ -27,6 +28,12 @@ pub(in crate::commands) struct Target {
     pub(in crate::commands) indexes: Vec<Index>,
 }
 
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Found {
+    item: Option<Box<RawValue>>,
+}
+
 impl Target {
     /// Reads the item of a line consistently.
     pub(in crate::commands) async fn read_item(
@@ -40,13 +47,10 @@ impl Target {
         request.push('}');
         let request = item_file::with_exponents(request.as_bytes()).unwrap_or(request);
         let call = Call::new(&context.client, Operation::GetItem, &request);
-        let response = call.repeated_for(context.admin_timeout).send().await;
-        let response = response.map_err(Failure::without_codes)?;
-        let item = Json::parse(&response).and_then(|response| {
-            let parse = |item| Ok(item_file::parse(item, &self.schema)?.1);
-            response.get("Item").map(parse).transpose()
-        });
-        item.map_err(|error| Failure::new(format!("can't read the router's answer: {error}")))
+        let found = call.repeated_for(context.admin_timeout).parsed().await;
+        let found: Found = found.map_err(Failure::without_codes)?;
+        let parse = |text: &RawValue| Ok(pages::parse_item(text.get(), &self.schema)?.1);
+        found.item.as_deref().map(parse).transpose()
     }
 
     pub(in crate::commands) async fn describe(

@@ -222,6 +222,7 @@ impl<'a> Writer<'a> {
             };
             let id = LineId::of(&self.target.id, &change);
             let mut progress = self.journal.get(id)?;
+            progress.fit(&change, direction);
             let finished = progress.finished_part(&change, direction);
             let finished = finished.filter(|_| !self.ignores_journal);
             let next = self.new_attempt();
@@ -231,17 +232,18 @@ impl<'a> Writer<'a> {
                 progress.course_if_finished(caution)
             };
             let opposing = progress.opposing(next).filter(|_| !self.options.dry_run);
-            let attempt = match course {
+            let begun = match course {
                 // The journal keeps an opposing write until the call has stopped it.
                 _ if self.options.dry_run || opposing.is_some() => None,
                 Course::Write => {
-                    progress.begin(next);
+                    let before = progress.begin(next);
                     self.journal.put(id, &progress)?;
-                    progress.begun
+                    Some((next, before))
                 }
-                Course::Repeat(attempt) => Some(attempt),
+                Course::Repeat(attempt) => Some((attempt, progress.before_repeated())),
                 Course::LookOnly | Course::LookFirst | Course::Uncertain | Course::Reread => None,
             };
+            let (attempt, before) = begun.unzip();
             let call = Call {
                 id,
                 change,
@@ -250,6 +252,7 @@ impl<'a> Writer<'a> {
                 opposing,
                 course,
                 attempt,
+                before: before.unwrap_or_default(),
                 is_in_doubt: attempt.is_some() && course != Course::Write,
             };
             room.take(&call);
@@ -274,9 +277,8 @@ impl<'a> Writer<'a> {
                     scope: None,
                     ..self.new_attempt()
                 });
-            } else if progress.begun == call.attempt {
-                // Otherwise another run has begun the line meanwhile.
-                progress.begun = None;
+            } else {
+                progress.withdraw(call.attempt, &call.before);
             }
         })
     }

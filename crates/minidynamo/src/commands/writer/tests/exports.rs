@@ -6,9 +6,12 @@ use transfer::changes::{BOTH_IMAGES, NEW_IMAGE};
 use transfer::s3::{DataFile, SUMMARY};
 
 use super::super::change::Change;
+use super::super::held_back::is_back;
 use super::super::journal::LineId;
 use super::super::plan::read_line;
+use super::super::progress::Progress;
 use super::*;
+use Direction::Forward;
 
 /// Writes an export whose period is between these hours. Returns its folder.
 fn export(bucket: &Path, hours: [u32; 2], view: &str, changes: &[Value]) -> PathBuf {
@@ -77,7 +80,11 @@ fn a_folded_line_starts_from_the_image_that_its_item_has() {
         (&["a=1", "a=2", "a=3", "a=4"][..], "a=1", "a=1"),
         (&["a=1", "a=2", "a=3", "a=4"], "a=3", "a=3"),
         (&["a=1", "a=2", "a=3", "a=4"], "a=4", "a=1"),
-        (&["a=1", "a=2", "a=3", "a=4"], "a=3 b=1", "a=1"),
+        (&["a=1", "a=2", "a=3", "a=4"], "a=3 b=1", "a=3"),
+        (&["a=0 n=1", "a=1 n=1", "a=0 n=2"], "a=1 n=1 b=9", "a=1 n=1"),
+        (&["a=1", "a=2", "-"], "a=2 b=9", "a=2"),
+        (&["a=1", "a=2", "-"], "b=9", "a=1"),
+        (&["m.x=1", "m.x=2", ""], "m.x=2 m.y=9", "m.x=2"),
         (&["a=0", "a=1", "a=0"], "a=1", "a=1"),
         (&["a=0", "a=1", "a=0"], "a=7", "a=1"),
         (&["-", "a=1", "-"], "a=1", "a=1"),
@@ -109,7 +116,6 @@ fn by_attribute_each_path_starts_from_the_value_that_it_has() {
         (None, three, "a=2 m.x=1 m.y=2 m.z=9 b=9", "a=2 m.x=1 m.y=2"),
         (None, three, "a=9 m.x=2 m.y=9", "a=1 m.x=2 m.y=1"),
         (None, ["", "a=1", ""], "a=1 b=9", "a=1"),
-        (None, ["-", "a=1", "a=2"], "a=1 b=9", "-"),
         (Some("a"), ["-", "a=1", "a=2"], "a=1 b=9", "a=1"),
         (Some("a"), ["a=0", "a=1", "a=0 b=1"], "a=1", "a=1"),
     ] {
@@ -124,6 +130,67 @@ fn by_attribute_each_path_starts_from_the_value_that_it_has() {
     let mut options = FileOptions::default();
     options.choice.attributes.push("a".to_owned());
     assert!(folded(Verb::Apply, &["", "a=1", "b=1"], "", &options).is_none());
+}
+
+/// `*` stands for `--all-attributes`, and nothing for no flag.
+fn choosing(named: &str) -> FileOptions {
+    let mut options = FileOptions::default();
+    options.choice.all_attributes = named == "*";
+    let named = named.split_whitespace().filter(|it| *it != "*");
+    options.choice.attributes.extend(named.map(str::to_owned));
+    options
+}
+
+#[test]
+fn a_whole_item_that_equals_no_image_is_a_conflict_and_its_line_shows_what_is_left() {
+    let images = ["-", "a=1 b=1", "a=2 b=2", "a=3 b=3"];
+    for (named, present) in [("", "a=1 b=2"), ("*", "a=1 b=2"), ("*", "a=1 b=2 c=9")] {
+        let line = folded(Verb::Apply, &images, present, &choosing(named)).unwrap();
+        assert!(is_back(&line, Forward, item(present).as_ref()));
+        let saved = |named| {
+            let plan = read_with(Verb::Apply, line.line(), &choosing(named)).unwrap();
+            plan.lines().unwrap().next().unwrap().unwrap().change
+        };
+        for whole in [&line, &saved("")] {
+            assert_eq!(whole.paths, None);
+            assert_ne!(whole.accepted(Forward), item(present).as_ref());
+        }
+        assert_eq!(saved("*").accepted(Forward), item("a=1 b=2").as_ref());
+    }
+}
+
+#[test]
+fn the_journal_knows_the_paths_of_a_folded_line_whatever_a_run_chooses() {
+    let images = ["p=1 s=1", "a=1 p=2 s=2", "p=3 s=3"];
+    let line = |named, present| folded(Verb::Apply, &images, present, &choosing(named)).unwrap();
+    let finished = |line: &Change| {
+        let mut progress = Progress::default();
+        progress.finish(line, Forward);
+        progress
+    };
+    let first = line("p", "a=1 p=2 s=2");
+    let ends = change(1, images[0], images[2]).to_string();
+    let mut of_0_7 = read_line(&ends, &target().schema).unwrap();
+    of_0_7.paths.clone_from(&first.paths);
+    for (earlier, named, present, is_held_back) in [
+        (&first, "p", "p=2 s=2", true),
+        (&first, "p s", "p=1 s=3", true),
+        (&first, "*", "p=2 s=3", true),
+        (&first, "", "p=1 s=1", true),
+        (&first, "p s", "p=3 s=2", false),
+        (&first, "a", "a=1 p=3 s=2", false),
+        (&line("*", "p=1 s=1"), "*", "a=1 p=3 s=3", true),
+        (&of_0_7, "p", "a=1 p=2 s=2", true),
+    ] {
+        let mut later = line(named, present);
+        assert_eq!(LineId::of("ours", &later), LineId::of("ours", earlier));
+        let mut progress = finished(earlier);
+        progress.fit(&later, Forward);
+        let part = progress.finished_part(&later, Forward);
+        let found = part.is_some_and(|it| is_back(&it, Forward, item(present).as_ref()));
+        assert_eq!(found, is_held_back, "{named}: {present}");
+        assert!(is_held_back || progress.narrow(&mut later, Forward));
+    }
 }
 
 #[test]
@@ -201,7 +268,7 @@ fn an_export_is_read_only_through_its_manifests() {
     )
     .unwrap();
     assert_refused(read_path(&folder), "no manifest-summary.json");
-    assert_refused(read_path(&data), "names no View");
+    assert_refused(read_path(&data), "its Metadata lacks View");
     let summary = r#"{"tableArn":"table/orders","tableId":"ours","itemCount":1,"outputFormat":"DYNAMODB_JSON",
         "exportType":"INCREMENTAL_EXPORT","outputView":"NEW_AND_OLD_IMAGES"}"#;
     for (old, new, cause) in [

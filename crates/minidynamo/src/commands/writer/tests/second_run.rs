@@ -170,6 +170,35 @@ fn a_line_that_the_other_direction_has_begun_is_not_finished() {
 }
 
 #[test]
+fn a_failed_write_leaves_the_doubt_about_an_earlier_one() {
+    let line = parsed(&change(1, "a=5", "a=6"));
+    for direction in [Forward, Backward] {
+        let late = Attempt {
+            token: 1,
+            issued_millis: 200_000,
+            ..attempt(direction)
+        };
+        let mut progress = Progress::default();
+        progress.begin(attempt(Forward));
+        assert_eq!(progress.before_repeated().begun, None);
+        let before = progress.begin(late);
+        // Also if this run is killed, and a third one learns of the failure.
+        assert!(progress.before_repeated().begun.is_some());
+
+        // Only the write that the entry has is withdrawn.
+        progress.withdraw(Some(attempt(Forward)), &Progress::default());
+        assert_eq!(progress.begun, Some(late));
+        progress.withdraw(Some(late), &before);
+        let next = Attempt {
+            direction: Forward,
+            ..late
+        };
+        let course = progress.course(&line, Caution::AtMostOnce, next);
+        assert_eq!(course, Course::Uncertain);
+    }
+}
+
+#[test]
 fn a_line_that_bulk_has_doubted_stays_uncertain() {
     let mut progress = Progress::default();
     progress.finish(&parsed(&change(1, "a=1", "a=2")), Forward);
@@ -276,7 +305,8 @@ fn the_journal_is_private_shared_by_runs_and_forgets_old_lines() {
     let line = LineId::of("ours", &parsed(&change(1, "a=1", "-")));
     let progress = Progress {
         marks: vec![1, 0],
-        begun: Some(attempt(Backward)),
+        begun: Some(attempt(Forward)),
+        has_earlier_doubt: true,
     };
     let first = Journal::open(&path, false).unwrap();
     let second = Journal::open(&path, false).unwrap();
