@@ -21,7 +21,8 @@ use crate::retry_policy::Kind;
 ///
 /// * reads, including a `SELECT`;
 /// * writes with an identity, such as a transaction with a `ClientRequestToken`;
-/// * `BatchWriteItem`, which has no conditions and returns no items.
+/// * `BatchWriteItem`, which has no conditions and returns no items;
+/// * `BatchInsertItem`, which replaces no item, and reports one that it has written as equal.
 pub fn is_repeatable(operation: &str, request: &str) -> bool {
     kind_of(operation, request.as_bytes()) != Kind::Once
 }
@@ -67,8 +68,8 @@ pub(crate) fn kind_of(operation: &str, request: &[u8]) -> Kind {
         | "TransactGetItems" => Kind::Read,
         "ExecuteStatement" if members().is_select() => Kind::Read,
 
-        // These have the same effect and the same answer twice.
-        "BatchWriteItem" | "EndChanges" => Kind::Write,
+        // These have the same effect twice, and the second answer is true too.
+        "BatchInsertItem" | "BatchWriteItem" | "EndChanges" => Kind::Write,
 
         // The cluster recognises these by their identity.
         "ExecuteTransaction" | "TransactWriteItems" if is_token(members().client_request_token) => {
@@ -152,6 +153,7 @@ mod tests {
                 Once,
             ),
             ("BatchWriteItem", "{}", Write),
+            ("BatchInsertItem", "{}", Write),
             ("TransactWriteItems", token, Write),
             ("TransactWriteItems", r#"{"ClientRequestToken":null}"#, Once),
             ("TransactWriteItems", r#"{"ClientToken":"a"}"#, Once),

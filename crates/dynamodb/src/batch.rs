@@ -17,7 +17,7 @@ use crate::write::{Change, WriteItem};
 use crate::{Error, attribute, echo, key, legacy, member, read, table_name, units};
 
 const MAX_KEYS: usize = 100;
-const MAX_WRITES: usize = 25;
+pub(crate) const MAX_WRITES: usize = 25;
 pub(crate) const DUPLICATES: &str = "Provided list of item keys contains duplicates";
 
 /// The router did not execute this part of a batch. The client sends it again.

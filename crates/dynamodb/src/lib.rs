@@ -55,6 +55,7 @@ pub mod error;
 pub mod expiry;
 mod expression;
 pub mod index;
+pub mod insert;
 pub mod item_file;
 pub mod job;
 pub mod json;

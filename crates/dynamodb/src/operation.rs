@@ -44,6 +44,7 @@ macro_rules! operations {
 operations! {
     BatchExecuteStatement,
     BatchGetItem,
+    BatchInsertItem,
     BatchWriteItem,
     BeginChanges,
     CreateBackup,
@@ -158,7 +159,8 @@ impl OperationName {
     pub fn is_own(self) -> bool {
         matches!(
             self,
-            Self::BeginChanges
+            Self::BatchInsertItem
+                | Self::BeginChanges
                 | Self::EndChanges
                 | Self::GetChanges
                 | Self::PatchItem
@@ -215,7 +217,8 @@ impl OperationName {
             | Self::Scan
             | Self::SearchVectors
             | Self::TransactGetItems => Right::Read,
-            Self::BatchWriteItem
+            Self::BatchInsertItem
+            | Self::BatchWriteItem
             | Self::DeleteItem
             | Self::PatchItem
             | Self::PutItem

@@ -292,7 +292,7 @@ impl ReplaceItem {
     }
 }
 
-fn too_large() -> Error {
+pub(crate) fn too_large() -> Error {
     Error::validation("Item size has exceeded the maximum allowed size")
 }
 

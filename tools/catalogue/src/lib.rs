@@ -2278,6 +2278,12 @@ catalogue! {
         needs: "a write in that millisecond",
         caught_by: Test("router"),
     }
+    InsertWithoutCondition "insert-without-condition" {
+        mistake: "`BatchInsertItem` writes an item whose key is taken.",
+        violates: "an import replaces no item unasked",
+        needs: "an item that the table has with other content",
+        caught_by: Test("router"),
+    }
     ReplaceWithoutCondition "replace-without-condition" {
         mistake: "`ReplaceItem` writes although the item may have changed since its read.",
         violates: "an undo overwrites no later write",

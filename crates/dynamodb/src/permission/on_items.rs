@@ -14,6 +14,7 @@ use crate::OperationName;
 use crate::access::Right;
 use crate::batch::{BatchGetItem, BatchWriteItem};
 use crate::capacity::Detail;
+use crate::insert::BatchInsertItem;
 use crate::page::ReadPage;
 use crate::partiql::{Statement, Verb};
 use crate::read::GetItem;
@@ -121,15 +122,26 @@ pub(super) fn batch_write(batch: &BatchWriteItem<'_>) -> Vec<Need> {
         let items = tables.entry(&write.table).or_default();
         items.push(write.item.clone());
     }
-    let needs = tables.into_iter().map(|(table, items)| {
-        let facts = Facts {
-            keys: Keys::Items(items),
-            returns: Some((Image::None, false)),
-            ..Facts::default()
-        };
-        Need::of_items("dynamodb:BatchWriteItem", table.clone(), facts)
-    });
-    needs.collect()
+    let needs = tables.into_iter();
+    needs.map(|(table, items)| writes(table, items)).collect()
+}
+
+/// The comparison tells the caller about whole items, so it is a read.
+pub(super) fn batch_insert(batch: &BatchInsertItem) -> Vec<Need> {
+    let facts = read(Keys::Items(batch.items.clone()), None);
+    vec![
+        writes(&batch.table, batch.items.clone()),
+        Need::of_items("dynamodb:BatchGetItem", batch.table.clone(), facts),
+    ]
+}
+
+fn writes(table: &TableName, items: Vec<EncodedItem>) -> Need {
+    let facts = Facts {
+        keys: Keys::Items(items),
+        returns: Some((Image::None, false)),
+        ..Facts::default()
+    };
+    Need::of_items("dynamodb:BatchWriteItem", table.clone(), facts)
 }
 
 /// A statement of this operation. Only `ExecuteStatement` reads more than one item.

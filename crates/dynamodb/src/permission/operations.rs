@@ -3,6 +3,7 @@
 use super::{Need, Resource, Subject, on_items};
 use crate::access::Right;
 use crate::backup::BackupArn;
+use crate::cost::Wanted;
 use crate::job::Kind;
 use crate::request::{OnBackups, OnItems, OnTables, Request};
 use crate::stream::StreamName;
@@ -49,6 +50,7 @@ fn of_items(operation: Name, request: &OnItems<'_>) -> Vec<Need> {
         OnItems::Page(it) => (vec![on_items::page(it)], it.capacity),
         OnItems::BatchGet(it) => (on_items::batch_get(it), it.capacity),
         OnItems::BatchWrite(it) => (on_items::batch_write(it), it.wanted.capacity),
+        OnItems::BatchInsert(it) => (on_items::batch_insert(it), Wanted::default().capacity),
         OnItems::TransactGet(it) => (it.reads.iter().map(get).collect(), it.capacity),
         OnItems::TransactWrite(it) => (it.actions.iter().map(write).collect(), it.wanted.capacity),
         OnItems::Statement(it) => (vec![statement(&it.statement)], it.wanted.capacity),

@@ -40,13 +40,16 @@ impl Operation {
     /// Whether it can read several items at once, or write them.
     pub(crate) fn is_batch(&self) -> bool {
         use OperationName::{
-            BatchExecuteStatement, BatchGetItem, BatchWriteItem, ExecuteTransaction,
-            TransactWriteItems,
+            BatchExecuteStatement, BatchGetItem, BatchInsertItem, BatchWriteItem,
+            ExecuteTransaction, TransactWriteItems,
         };
         match self {
             Self::Dynamodb(it) => {
                 matches!(it, BatchExecuteStatement | BatchGetItem | BatchWriteItem)
-                    || matches!(it, ExecuteTransaction | TransactWriteItems)
+                    || matches!(
+                        it,
+                        BatchInsertItem | ExecuteTransaction | TransactWriteItems
+                    )
             }
             Self::Call(_) => matches!(self.name(), "BatchGet" | "BatchPut"),
             Self::Lambda(_) | Self::Control(_) | Self::Sts(_) | Self::Streamed(_) => false,

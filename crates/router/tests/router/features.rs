@@ -9,6 +9,7 @@ mod expiry;
 mod fresh_indexes;
 pub(crate) mod held_names;
 mod indexes;
+mod insert;
 mod repairs;
 mod replace;
 mod searches;

@@ -41,6 +41,25 @@ async fn a_replacement_is_a_read_of_the_whole_item_and_a_put_or_a_delete() {
 }
 
 #[tokio::test]
+async fn an_insert_is_a_batch_of_writes_and_a_batch_of_reads() {
+    let (_cluster, router) = &start().await;
+    for (caller, keys, answer) in [
+        ("a", &[A][..], "Outcomes"),
+        ("a", &[A, B], "dynamodb:BatchWriteItem"),
+        ("not-b", &[A], "Outcomes"),
+        ("not-b", &[A, B], "dynamodb:BatchGetItem"),
+    ] {
+        let items: Value = keys.iter().map(|it| json!({"key": {"B": it}})).collect();
+        let request = json!({"TableName": "existing", "Items": items});
+        let response = send(router, caller, "BatchInsertItem", &request).await;
+        assert!(
+            response.to_string().contains(answer),
+            "{caller}: {response}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_patch_is_an_update() {
     let (_cluster, router) = &start().await;
     let name = json!({"TableName": "existing"});

@@ -32,7 +32,7 @@ const ROOM: Room = Room {
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The result of one part of a batch.
-enum Fate<T> {
+pub(super) enum Fate<T> {
     Done(T),
     /// The response is full, or a test wants it unprocessed.
     Left,
@@ -136,7 +136,7 @@ impl Executor<'_> {
     }
 
     /// `is_for_sync`: the request's `SyncId` was checked against all its tables.
-    async fn write_parts(
+    pub(super) async fn write_parts(
         self,
         writes: &[(&OpenTable, &Write)],
         positions: Vec<usize>,
@@ -228,14 +228,14 @@ impl Executor<'_> {
 }
 
 /// Whether a write may have been applied, or may still be.
-fn is_unknown(failure: &Failure) -> bool {
+pub(super) fn is_unknown(failure: &Failure) -> bool {
     let reason = failure.cause.as_ref().map(|cause| cause.reason);
     failure.error.exception == Exception::InternalServer
         && !reason.is_some_and(Reason::certainly_not_applied)
 }
 
 /// The result of each part, or the error of the whole request.
-fn outcome<T>(parts: Vec<Fate<T>>) -> Result<Vec<Result<T, Unprocessed>>, Failure> {
+pub(super) fn outcome<T>(parts: Vec<Fate<T>>) -> Result<Vec<Result<T, Unprocessed>>, Failure> {
     let mut results = Vec::with_capacity(parts.len());
     let (mut unknown, mut failed, mut refused) = (None, None, None);
     for part in parts {
