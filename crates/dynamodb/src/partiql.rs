@@ -15,6 +15,7 @@ mod condition;
 mod execute;
 mod filter;
 mod item;
+mod join;
 mod literal;
 mod next_token;
 mod parser;

@@ -1,17 +1,20 @@
 //! Explanations for people who know SQL. Errors don't contain them, because their texts are DynamoDB's.
 
-use super::token::{self, Token};
+use super::token::{self, Dialect, Token};
 
 /// What to do in place of SQL that PartiQL lacks. `start` is the character that the error blames.
 pub fn for_error(statement: &str, start: usize) -> Option<&'static str> {
-    let tokens = token::split(statement).ok()?;
+    let tokens = token::split(statement, Dialect::Bulk).ok()?;
     let (byte, _) = statement.char_indices().nth(start)?;
-    let places = token::places(statement).ok()?;
+    let places = token::places(statement, Dialect::Bulk).ok()?;
     let blamed = places.iter().position(|place| place.start == byte)?;
     // The parser takes the name of a function for an attribute, and stops at the parenthesis.
     let (word, is_call) = match tokens.get(..=blamed)? {
         [.., Token::Word(word), Token::Symbol("(")] => (word, true),
         [.., Token::Word(word)] => (word, false),
+        [.., Token::Symbol("||")] => {
+            return Some("there is no ||: only `minidynamo bulk` joins strings, in SET");
+        }
         _ => return None,
     };
     Some(match word.to_ascii_uppercase().as_str() {
@@ -39,10 +42,10 @@ const NO_AGGREGATES: &str =
 /// Explains the first name in double quotes that stands where a string is usual.
 pub fn for_quotes(statement: &str) -> Option<String> {
     use Token::{Name, Symbol};
-    let mut tokens = token::split(statement).ok()?;
+    let mut tokens = token::split(statement, Dialect::Bulk).ok()?;
     tokens.push(Token::End);
     let name = (1..tokens.len()).find_map(|at| match tokens.split_at(at) {
-        (_, [_, Symbol("." | "[" | "+" | "-"), ..]) => None,
+        (_, [_, Symbol("." | "[" | "+" | "-" | "||"), ..]) => None,
         (before, [Name(name), next, ..]) if takes_value(before, next) => Some(name),
         _ => None,
     })?;
@@ -107,7 +110,10 @@ pub fn for_unquoted_name(statement: &str, start: usize) -> Option<String> {
     if !name.contains(['-', '.']) && !name.starts_with(|it: char| it.is_ascii_digit()) {
         return None;
     }
-    let quoted = match (token::split(before).ok()?.as_slice(), name.split_once('.')) {
+    let quoted = match (
+        token::split(before, Dialect::Bulk).ok()?.as_slice(),
+        name.split_once('.'),
+    ) {
         ([.., Token::Word(word), Token::Name(table)], Some(("", index)))
             if precedes_table(word) =>
         {
@@ -132,7 +138,7 @@ fn precedes_table(word: &str) -> bool {
 
 /// The name of the table in a statement that the grammar allows.
 pub fn table(statement: &str) -> Option<&str> {
-    let tokens = token::split(statement).ok()?;
+    let tokens = token::split(statement, Dialect::Bulk).ok()?;
     tokens.windows(2).find_map(|pair| match *pair {
         [Token::Word(word), Token::Word(name) | Token::Name(name)] if precedes_table(word) => {
             Some(name)
@@ -160,6 +166,7 @@ mod tests {
                 "select * from shop where a like 'b%'",
                 Some("there is no LIKE"),
             ),
+            ("update shop set a = b || c", Some("there is no ||")),
             ("show tables", Some("there is no SHOW")),
             (
                 "help",

@@ -1,14 +1,18 @@
 //! An `UPDATE` or `DELETE` with any condition, which `minidynamo bulk` evaluates for each item.
 
-use items::{Attributes, EncodedItem, KeySchema, Op, Path, Program, Value};
+use std::ops::Range;
+
+use items::{Attributes, EncodedItem, KeySchema, Op, Path, Program, UpdateError, Value};
 use model::{Image, TableName};
 use serde_json::json;
 
 use super::advice;
 use super::filter::{Filter, UnseenNames};
+use super::join::Joins;
 use super::parser::is_keyword;
-use super::statement::{Form, Members, Statement};
-use super::token::{self, Token};
+use super::statement::{Form, Members, Statement, error_place_in};
+use super::token::{self, Dialect, Token};
+use super::update::HOW_TO_JOIN;
 use crate::json::Json;
 use crate::replace::paths;
 use crate::write::is_key_attribute;
@@ -24,16 +28,23 @@ pub struct BulkStatement {
     statement: Statement,
     /// `None` for a `DELETE`.
     update: Option<Program>,
+    joins: Joins,
     filter: Option<Filter>,
     /// The members `Condition` and `Parameters` for `PatchItem`, if it has a `WHERE` clause.
     condition: serde_json::Value,
 }
 
 impl BulkStatement {
-    /// Reads `Statement` and `Parameters`, as `ExecuteStatement` has them.
+    /// Reads `Statement` and `Parameters`, as `ExecuteStatement` has them. `SET` may also have `||`.
     pub fn parse(request: &Json<'_>) -> Result<Self, Error> {
         let members = Members::parse(request)?;
-        let statement = members.statement()?;
+        let mut parser = members.parser(Dialect::Bulk)?;
+        let statement = members.read(&mut parser).map_err(|error| {
+            if parser.blamed() == Some(Token::Symbol("||")) {
+                return Error::validation("|| may stand only between two values in SET");
+            }
+            error
+        })?;
         let update = match &statement.form {
             Form::Update(program, Image::None) => Some(program.clone()),
             Form::Delete(Image::None) => None,
@@ -52,6 +63,7 @@ impl BulkStatement {
             text: members.text.to_owned(),
             statement,
             update,
+            joins: parser.joins,
             filter: None,
             condition: json!({}),
         };
@@ -65,6 +77,11 @@ impl BulkStatement {
         Ok(parsed)
     }
 
+    /// The characters at which [`parse`](Self::parse) fails, if its error has a place.
+    pub fn error_place(request: &Json<'_>) -> Option<Range<usize>> {
+        error_place_in(request, Dialect::Bulk)
+    }
+
     /// The table.
     pub fn table(&self) -> &TableName {
         &self.statement.table
@@ -72,7 +89,7 @@ impl BulkStatement {
 
     /// Its words and symbols, whatever its spaces, comments, quotes around names, and case of keywords.
     pub fn spelling(&self) -> Vec<String> {
-        let tokens = token::split(&self.text).unwrap_or_default();
+        let tokens = token::split(&self.text, Dialect::Bulk).unwrap_or_default();
         let spelt = tokens.into_iter().filter_map(|token| match token {
             Token::Word(word) if is_keyword(word) => Some(word.to_ascii_uppercase()),
             Token::Word(name) | Token::Name(name) => Some(format!("\"{name}\"")),
@@ -101,8 +118,16 @@ impl BulkStatement {
 
     /// What it makes of an item. `None`: it deletes the item.
     pub fn evaluate(&self, item: &EncodedItem) -> Result<Option<EncodedItem>, Error> {
-        let updated = self.update.as_ref().map(|it| it.update(item, &mut 0));
-        updated.transpose().map_err(Error::update_failed)
+        let Some(update) = &self.update else {
+            return Ok(None);
+        };
+        match self.joins.resolve(update, item)?.update(item, &mut 0) {
+            Ok(updated) => Ok(Some(updated)),
+            Err(error @ UpdateError::WrongType) if update.0.contains(&Op::Add) => {
+                Err(Error::validation(format!("{error} ({HOW_TO_JOIN})")))
+            }
+            Err(error) => Err(Error::update_failed(error)),
+        }
     }
 
     /// What to do if it fails for an item.
@@ -240,13 +265,13 @@ impl BulkStatement {
 struct WhereClause<'t> {
     text: &'t str,
     /// The numbers of its parameters among the statement's.
-    parameters: std::ops::Range<usize>,
+    parameters: Range<usize>,
 }
 
 impl<'t> WhereClause<'t> {
     fn find(statement: &'t str) -> Option<Self> {
-        let tokens = token::split(statement).ok()?;
-        let places = token::places(statement).ok()?;
+        let tokens = token::split(statement, Dialect::Bulk).ok()?;
+        let places = token::places(statement, Dialect::Bulk).ok()?;
         let is = |token: &Token<'_>, word: &str| matches!(token, Token::Word(it) if it.eq_ignore_ascii_case(word));
         let start = tokens.iter().position(|it| is(it, "WHERE"))? + 1;
         let is_after = |token: &Token<'_>| AFTER_WHERE.iter().any(|word| is(token, word));
@@ -339,6 +364,8 @@ mod tests {
                 false,
             ),
             ("SET n = n + 1", "n", true),
+            ("SET k = a || if_not_exists(l[0], b)", "a b k l", false),
+            ("SET k = 'a' || k", "k", true),
             ("SET m.a = if_not_exists(m, 1)", "m", true),
             ("SET tags = set_add(tags, <<'a'>>)", "tags", true),
             ("REMOVE m.list[0].a", "m.list", true),

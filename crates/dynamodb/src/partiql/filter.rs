@@ -6,7 +6,7 @@ use super::condition;
 use super::item::holds;
 use super::parser::Parser;
 use super::statement::MAX_LENGTH;
-use super::token::{self, Token};
+use super::token::{self, Dialect, Token};
 use crate::{Error, member};
 
 /// What would follow `WHERE`.
@@ -16,7 +16,7 @@ pub struct Filter(Program);
 impl Filter {
     /// Reads a condition. `parameters` has a value for each `?`.
     pub fn parse(text: &str, parameters: Vec<Value>) -> Result<Self, Error> {
-        let mut parser = Parser::new(text, parameters)?;
+        let mut parser = Parser::new(text, parameters, Dialect::DynamoDb)?;
         let condition = parser.condition()?;
         parser.finish()?;
         condition::program([&condition]).map(Self)
@@ -70,7 +70,7 @@ struct Unseen {
 impl UnseenNames {
     /// Adds paths that occur in this condition or statement.
     pub fn add<'p>(&mut self, text: &str, paths: impl Iterator<Item = &'p Path>) {
-        let tokens = token::split(text).unwrap_or_default();
+        let tokens = token::split(text, Dialect::Bulk).unwrap_or_default();
         for path in paths {
             if self.0.iter().any(|it| it.path == *path) {
                 continue;

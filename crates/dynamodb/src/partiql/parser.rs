@@ -5,7 +5,8 @@ use std::vec;
 
 use items::{Kind, Path, Step, Value, limits};
 
-use super::token::{self, Token, malformed};
+use super::join::Joins;
+use super::token::{self, Dialect, Token, malformed};
 use crate::{Error, attribute};
 
 /// How deeply parentheses, `NOT`, functions and values may nest. Their methods call each other, and
@@ -76,10 +77,13 @@ const KEYWORDS: [&str; 54] = [
 /// [`Self::refuse`].
 pub(super) struct Parser<'a> {
     text: &'a str,
+    pub(super) dialect: Dialect,
     tokens: Vec<Token<'a>>,
     position: usize,
     /// One for each `?` that is still to come.
     pub(super) parameters: vec::IntoIter<Value>,
+    /// Where the update has `||`.
+    pub(super) joins: Joins,
     nesting: usize,
     /// The first rule that the statement breaks, and the number of the token at which it does.
     refused: Option<(Error, usize)>,
@@ -88,8 +92,12 @@ pub(super) struct Parser<'a> {
 }
 
 impl<'a> Parser<'a> {
-    pub(super) fn new(text: &'a str, parameters: Vec<Value>) -> Result<Self, Error> {
-        let tokens = token::split(text)?;
+    pub(super) fn new(
+        text: &'a str,
+        parameters: Vec<Value>,
+        dialect: Dialect,
+    ) -> Result<Self, Error> {
+        let tokens = token::split(text, dialect)?;
         let marks = tokens.iter().filter(|it| matches!(it, Token::Symbol("?")));
         if marks.count() != parameters.len() {
             return Err(Error::validation(
@@ -98,9 +106,11 @@ impl<'a> Parser<'a> {
         }
         Ok(Self {
             text,
+            dialect,
             tokens,
             position: 0,
             parameters: parameters.into_iter(),
+            joins: Joins::default(),
             nesting: 0,
             refused: None,
             seen: Cell::new(0),
@@ -118,6 +128,11 @@ impl<'a> Parser<'a> {
         };
         self.seen.set(position);
         Err(error)
+    }
+
+    /// The token that an error is about.
+    pub(super) fn blamed(&self) -> Option<Token<'a>> {
+        self.tokens.get(self.seen.get()).copied()
     }
 
     pub(super) fn peek(&self) -> Token<'a> {
@@ -280,7 +295,7 @@ impl<'a> Parser<'a> {
 
     /// The line, the column and the length of the next token.
     fn place(&self) -> String {
-        let places = token::places(self.text).unwrap_or_default();
+        let places = token::places(self.text, self.dialect).unwrap_or_default();
         let place = places.get(self.position).cloned().unwrap_or_default();
         let lines = self.text[..place.start].split('\n');
         let column = lines.clone().next_back().map_or(0, |it| it.chars().count()) + 1;

@@ -8,7 +8,7 @@ use model::{Consistency, Image, TableName, limits};
 use super::columns::Columns;
 use super::condition::Condition;
 use super::parser::Parser;
-use super::token::{self, malformed};
+use super::token::{self, Dialect, malformed};
 use crate::access::Right;
 use crate::json::Json;
 use crate::{Error, Exception, attribute, member, table_name};
@@ -89,7 +89,15 @@ impl<'r> Members<'r> {
     }
 
     pub(super) fn statement(&self) -> Result<Statement, Error> {
-        let mut parser = Parser::new(self.text, self.parameters()?)?;
+        self.read(&mut self.parser(Dialect::DynamoDb)?)
+    }
+
+    pub(super) fn parser(&self, dialect: Dialect) -> Result<Parser<'r>, Error> {
+        Parser::new(self.text, self.parameters()?, dialect)
+    }
+
+    /// Reads the statement with its [parser](Self::parser).
+    pub(super) fn read(&self, parser: &mut Parser<'_>) -> Result<Statement, Error> {
         let ((table, index), form, condition) = parser.statement()?;
         parser.finish()?;
         if index.is_some() && matches!(form, Form::Insert(_) | Form::Update(..) | Form::Delete(_)) {
@@ -120,11 +128,15 @@ impl<'r> Members<'r> {
 /// The characters at which the statement of an `ExecuteStatement` breaks the grammar or one of its
 /// rules. `None` if it does not, or if the error has no place.
 pub fn error_place(request: &Json<'_>) -> Option<Range<usize>> {
+    error_place_in(request, Dialect::DynamoDb)
+}
+
+pub(super) fn error_place_in(request: &Json<'_>, dialect: Dialect) -> Option<Range<usize>> {
     let members = Members::parse(request).ok()?;
     let text = members.text;
-    let bytes = match token::places(text) {
+    let bytes = match token::places(text, dialect) {
         Ok(places) => {
-            let mut parser = Parser::new(text, members.parameters().ok()?).ok()?;
+            let mut parser = members.parser(dialect).ok()?;
             parser.statement().and_then(|_| parser.finish()).err()?;
             let place = places.get(parser.seen.get()).cloned();
             place.unwrap_or(text.trim_end().len()..text.trim_end().len())

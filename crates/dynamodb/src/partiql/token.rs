@@ -10,6 +10,14 @@ const SYMBOLS: [&str; 23] = [
     "*", "+", "-", "?", ";",
 ];
 
+/// The grammar of a statement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Dialect {
+    DynamoDb,
+    /// That of `minidynamo bulk`, which also has `||`.
+    Bulk,
+}
+
 /// A part of a statement. Texts have no quotes around them, but quotes in them are still doubled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Token<'a> {
@@ -33,11 +41,11 @@ pub(super) fn malformed(problem: &str) -> Error {
 }
 
 /// The tokens of a statement, without blanks and comments.
-pub(super) fn split(statement: &str) -> Result<Vec<Token<'_>>, Error> {
+pub(super) fn split(statement: &str, dialect: Dialect) -> Result<Vec<Token<'_>>, Error> {
     let mut tokens = Vec::with_capacity(32);
     let mut rest = skip_blanks(statement)?;
     while !rest.is_empty() {
-        let (token, after) = first(rest)?;
+        let (token, after) = first(rest, dialect)?;
         tokens.push(token);
         rest = skip_blanks(after)?;
     }
@@ -45,7 +53,7 @@ pub(super) fn split(statement: &str) -> Result<Vec<Token<'_>>, Error> {
 }
 
 /// Where each token of [`split`] is, in bytes. The error is the place of what is no token.
-pub(super) fn places(statement: &str) -> Result<Vec<Range<usize>>, Range<usize>> {
+pub(super) fn places(statement: &str, dialect: Dialect) -> Result<Vec<Range<usize>>, Range<usize>> {
     let offset = |rest: &str| statement.len() - rest.len();
     let (mut places, mut rest) = (Vec::new(), statement);
     loop {
@@ -54,7 +62,7 @@ pub(super) fn places(statement: &str) -> Result<Vec<Range<usize>>, Range<usize>>
             return Ok(places);
         };
         let start = offset(rest);
-        (_, rest) = first(rest).map_err(|_| start..start + character.len_utf8())?;
+        (_, rest) = first(rest, dialect).map_err(|_| start..start + character.len_utf8())?;
         places.push(start..offset(rest));
     }
 }
@@ -74,7 +82,7 @@ fn skip_blanks(mut text: &str) -> Result<&str, Error> {
 }
 
 /// The token with which the text begins, and the text after it.
-fn first(text: &str) -> Result<(Token<'_>, &str), Error> {
+fn first(text: &str, dialect: Dialect) -> Result<(Token<'_>, &str), Error> {
     match text.as_bytes() {
         [b'\'', ..] => quoted(text, '\'').map(|(inner, rest)| (Token::Text(inner), rest)),
         [b'"', ..] => quoted(text, '"').map(|(inner, rest)| (Token::Name(inner), rest)),
@@ -87,6 +95,7 @@ fn first(text: &str) -> Result<(Token<'_>, &str), Error> {
             let rest = text.trim_start_matches(is_letter);
             Ok((Token::Word(before(text, rest)), rest))
         }
+        [b'|', b'|', ..] if dialect == Dialect::Bulk => Ok((Token::Symbol("||"), &text[2..])),
         _ => SYMBOLS
             .into_iter()
             .find_map(|symbol| Some((Token::Symbol(symbol), text.strip_prefix(symbol)?)))

@@ -3,9 +3,12 @@
 use items::{Encoded, Kind, Op, Path, Program};
 
 use super::parser::{Parser, unknown_function};
-use super::token::malformed;
+use super::token::{Dialect, malformed};
 use crate::Error;
 use crate::expression::{check_paths, checked_update};
+
+/// For those who try to join strings in another way.
+pub(super) const HOW_TO_JOIN: &str = "+ adds numbers, and || joins strings";
 
 impl Parser<'_> {
     /// One or more clauses.
@@ -35,7 +38,7 @@ impl Parser<'_> {
         {
             return self.set_change(&name, path, ops);
         }
-        self.sum(ops)?;
+        self.expression(ops)?;
         ops.push(Op::Set(path));
         Ok(())
     }
@@ -59,7 +62,25 @@ impl Parser<'_> {
         Ok(())
     }
 
-    /// Operands with `+` or `-` between them. Returns the type of the result, if it is known.
+    /// Sums with `||` between them. Returns the type of the result, if it is known.
+    fn expression(&mut self, ops: &mut Vec<Op>) -> Result<Option<Kind>, Error> {
+        let mut kind = self.sum(ops)?;
+        while self.eat("||") {
+            let mut known = [kind, self.sum(ops)?].into_iter().flatten();
+            // The number 007 would lose its zeros.
+            if let Some(other) = known.find(|it| *it != Kind::S) {
+                self.refuse(format!(
+                    "|| takes no constant or result of the type {}: give it strings, such as '7', or attributes",
+                    other.name()
+                ));
+            }
+            self.joins.push(ops);
+            kind = Some(Kind::S);
+        }
+        Ok(kind)
+    }
+
+    /// Operands with `+` or `-` between them.
     fn sum(&mut self, ops: &mut Vec<Op>) -> Result<Option<Kind>, Error> {
         let mut kind = self.summand(ops)?;
         loop {
@@ -71,6 +92,9 @@ impl Parser<'_> {
                 return Ok(kind);
             };
             for kind in [kind, self.summand(ops)?] {
+                if self.dialect == Dialect::Bulk && op == Op::Add && kind == Some(Kind::S) {
+                    self.refuse(HOW_TO_JOIN);
+                }
                 self.check_kind(symbol, kind, &[Kind::N]);
             }
             ops.push(op);
@@ -80,7 +104,7 @@ impl Parser<'_> {
 
     fn summand(&mut self, ops: &mut Vec<Op>) -> Result<Option<Kind>, Error> {
         let kind = if self.eat("(") {
-            self.nested(|parser| parser.sum(ops))?
+            self.nested(|parser| parser.expression(ops))?
         } else if let Some(name) = self.eat_call() {
             self.nested(|parser| parser.update_function(&name, ops))?
         } else if self.at_name() {
@@ -101,18 +125,21 @@ impl Parser<'_> {
             "if_not_exists" => {
                 let path = self.path()?;
                 self.expect(",")?;
-                self.sum(ops)?;
+                self.expression(ops)?;
                 ops.push(Op::IfNotExists(path));
                 Ok(None)
             }
             "list_append" => {
-                let first = self.sum(ops)?;
+                let first = self.expression(ops)?;
                 self.expect(",")?;
-                for kind in [first, self.sum(ops)?] {
+                for kind in [first, self.expression(ops)?] {
                     self.check_kind(name, kind, &[Kind::L]);
                 }
                 ops.push(Op::ListAppend);
                 Ok(Some(Kind::L))
+            }
+            "concat" if self.dialect == Dialect::Bulk => {
+                Err(Error::validation("there is no concat: || joins strings"))
             }
             _ => Err(unknown_function(name)),
         }
