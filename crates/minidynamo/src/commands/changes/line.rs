@@ -34,7 +34,7 @@ pub(crate) struct Counts {
 }
 
 /// The text of a line, with the length of its list in its `Metadata`.
-pub(super) fn with_count(text: &str, count: u64) -> Result<String, Failure> {
+pub(crate) fn with_count(text: &str, count: u64) -> Result<String, Failure> {
     const START: &str = r#"{"Metadata":{"#;
     let lacking = || Failure::new("can't read the router's answer: a line lacks its Metadata");
     let rest = text.strip_prefix(START).ok_or_else(lacking)?;

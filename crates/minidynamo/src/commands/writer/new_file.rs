@@ -1,14 +1,18 @@
 //! A file of lines for the user, such as the conflicts.
 //!
 //! It is created with its first line, for its owner only. It never replaces a file, which could be
-//! the input, but adds a number to its name.
+//! the input, but adds a number to its name. At its end, each line gets the number of all lines, so
+//! that a command notices a copy that was cut off.
 
 use std::fs::File;
-use std::io::{self, Write as _};
+use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use tempfile::NamedTempFile;
+
 use super::Options;
+use crate::commands::changes::line::with_count;
 use crate::failure::Failure;
 
 /// A table's name may be longer than a file's.
@@ -21,6 +25,7 @@ pub(in crate::commands) struct NewFile {
     /// The flag that names the file.
     flag: &'static str,
     file: Option<File>,
+    lines: u64,
 }
 
 impl NewFile {
@@ -71,7 +76,7 @@ impl NewFile {
         Ok(Self {
             path: Some(Self::writable_path(table, kind, flag, given)?),
             flag,
-            file: None,
+            ..Self::default()
         })
     }
 
@@ -98,21 +103,31 @@ impl NewFile {
                 .file
                 .insert(create(path).map_err(|error| unwritable(path, self.flag, &error))?),
         };
+        self.lines += 1;
         let written = file.write_all(format!("{line}\n").as_bytes());
         written.map_err(|error| unwritable(path, self.flag, &error))
     }
 
     /// Returns the file's path if it has lines.
     pub(in crate::commands) fn finish(self) -> Result<Option<String>, Failure> {
-        let Some((path, file)) = self.path.zip(self.file) else {
+        let Some(path) = self.path.filter(|_| self.lines > 0) else {
             return Ok(None);
         };
-        let synced = file
-            .sync_all()
-            .and_then(|()| File::open(folder_of(&path))?.sync_all());
-        synced.map_err(|error| unwritable(&path, self.flag, &error))?;
+        add_count(&path, self.lines).map_err(|error| unwritable(&path, self.flag, &error))?;
         Ok(Some(path.display().to_string()))
     }
+}
+
+/// Replaces a file with a durable one whose lines name their number.
+fn add_count(path: &Path, lines: u64) -> io::Result<()> {
+    let mut counted = NamedTempFile::new_in(folder_of(path))?;
+    for line in BufReader::new(File::open(path)?).lines() {
+        let line = with_count(&line?, lines).map_err(|it| io::Error::other(it.message))?;
+        counted.write_all(format!("{line}\n").as_bytes())?;
+    }
+    counted.as_file().sync_all()?;
+    counted.persist(path)?;
+    File::open(folder_of(path))?.sync_all()
 }
 
 fn default_name(table: &str, kind: &str) -> String {

@@ -170,8 +170,15 @@ fn a_bad_line_is_refused_with_its_number_and_cause() {
             with("NEW_AND_OLD_IMAGES", "NEW_IMAGE"),
             "the view `NEW_IMAGE`",
         ),
-        (with("View", "Other"), "its Metadata names no View"),
-        (with("TableId", "Other"), "its Metadata has no TableId"),
+        (with("View", "Other"), "its Metadata lacks View:"),
+        (
+            line().replace("Table", "Other"),
+            "its Metadata lacks TableId, TableName:",
+        ),
+        (
+            with(&format!("{METADATA},"), ""),
+            "its Metadata lacks View, TableId, TableName:",
+        ),
         (with("ours", "theirs"), "it is from another table"),
         (with("OldImage", "oldImage"), "`oldImage` is unknown"),
         (with("OldImage", "NewImage"), "it has NewImage twice"),
@@ -280,6 +287,20 @@ fn the_file_of_conflicts_is_private_and_replaces_no_file() {
         0o600
     );
     assert_eq!(lines(read_path(Path::new(&written))), [line()]);
+}
+
+#[test]
+fn a_file_of_conflicts_that_was_cut_off_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("left.jsonl");
+    let mut conflicts =
+        NewFile::prepare("orders", "conflicts", "--conflicts", Some(&path)).unwrap();
+    conflicts.add(&line()).unwrap();
+    conflicts.add(&line().replace('1', "2")).unwrap();
+    conflicts.finish().unwrap();
+    let whole = fs::read_to_string(&path).unwrap();
+    assert_eq!(lines(read(&whole, None)).len(), 2);
+    assert_refused(read(whole.lines().next().unwrap(), None), "1 of 2 lines");
 }
 
 #[test]
