@@ -5,7 +5,7 @@ import { sentence } from "../format.js";
 import { getItem } from "../items/requests.js";
 import { preview } from "../items/values.js";
 import { withRetries } from "../work.js";
-import { differencesOf, segment } from "./differences.js";
+import { differencesOf, patchOf, segment } from "./differences.js";
 
 /** @typedef {import("../api.js").Table} Table */
 /** @typedef {"ready" | "undone" | "done already" | "conflict" | "expired" | "refused" | "not known"} Outcome A dry run ends with "ready" if it would write. */
@@ -102,7 +102,9 @@ export class Row {
   async undo(choice, isDryRun, stop) {
     const { TableName, TableId } = this.#table;
     const Paths = choice.size > 0 ? this.pathsOf(choice).filter((path) => !this.finished.has(path)) : undefined;
-    const request = { TableName, TableId, Key: this.key, Paths, ExpectedItem: this.#change.NewImage, Item: this.#change.OldImage, DryRun: isDryRun };
+    const { OldImage, NewImage } = this.#change;
+    const images = Paths ? patchOf(NewImage ?? {}, OldImage ?? {}, Paths) : { ExpectedItem: NewImage, Item: OldImage };
+    const request = { TableName, TableId, Key: this.key, ...images, DryRun: isDryRun };
     let outcome;
     try {
       outcome = (await withRetries(() => dynamodb(Paths ? "PatchItem" : "ReplaceItem", request), stop, "CONDITION_FAILED")).Outcome;

@@ -138,13 +138,34 @@ async function importedFilesAreReadExactlyOrRefused(page, allTypes) {
   const outcomes = await page.evaluate(async (files) => {
     const [{ checkedItems, readFile }, { describeTable }] = await Promise.all([import("/import/file.js"), import("/api.js")]);
     const table = await describeTable("people");
-    const read = async (file) => checkedItems(table, (await readFile(table, new Blob([Uint8Array.from(atob(file), (it) => it.charCodeAt(0))]))).entries);
+    const read = async (file) => (await checkedItems(table, await readFile(table, new Blob([Uint8Array.from(atob(file), (it) => it.charCodeAt(0))])))).items;
     return Promise.all(files.map((file) => read(file).then(JSON.stringify, String)));
   }, cases.map(([content]) => Buffer.from(content).toString("base64")));
   cases.forEach(([, expected], position) => {
     if (expected instanceof RegExp) assert.match(outcomes[position], expected);
     else assert.equal(outcomes[position], JSON.stringify(expected));
   });
+}
+
+async function anAmbiguousColumnGetsNoType(page) {
+  const cases = [
+    [["9.50", "1.299"], [], "N"],
+    [["TRUE", "false"], [], "BOOL"],
+    [["10115", "01067"], [], "S"],
+    [["1984", "Emma", "Ulysses"], [], "S"],
+    [["10115"], ["S"], "S"],
+    [["9.5", "n/a", "n/a"], [], ""],
+    [["1.299", "5"], [], ""],
+    [["12,50 €"], [], ""],
+    [["007"], ["N"], ""],
+    [["5"], ["N", "S"], ""],
+    [["5"], null, ""],
+  ];
+  const found = await page.evaluate(async (cases) => {
+    const { guessType } = await import("/import/guess.js");
+    return cases.map(([texts, known]) => guessType(texts.map((text) => ({ text, isQuoted: false })), false, known ?? undefined).type);
+  }, cases);
+  assert.deepEqual(found, cases.map(([, , type]) => type));
 }
 
 async function aShellGetsTheWordsOfACommand(page) {
@@ -181,13 +202,33 @@ async function anUndoLeavesDeletedItemsThatMayExpire(page) {
   assert.deepEqual(found, ["expired", "expired", "ready", "ready", "ready", "ready"]);
 }
 
+async function anUndoNeverListsMorePathsThanARequestMay(page) {
+  // Half of the limit in bytes, but a quarter in characters.
+  const long = "ä".repeat(32_767);
+  const map = (names, N) => ({ M: Object.fromEntries(names.map((name) => [name, { N }])) });
+  for (const [name, members, isListed] of [["m", 4096, true], ["m", 4097, false], [long, 1, true], [long, 2, false]]) {
+    const chosen = Array.from({ length: members }, (_, number) => `k${number}`);
+    const whole = (N) => ({ [name]: map([...chosen, "good"], N), sold: { N } });
+    const paths = chosen.map((member) => `"${name}".${member}`.replace('"m"', "m"));
+    const patch = await page.evaluate(async (text) => {
+      const { patchOf } = await import("/changes/differences.js");
+      return JSON.stringify(patchOf(...JSON.parse(text)));
+    }, JSON.stringify([whole("1"), whole("0"), paths]));
+    const listed = { Paths: paths, ExpectedItem: whole("1"), Item: whole("0") };
+    const unlisted = { ExpectedItem: { [name]: map(chosen, "1") }, Item: { [name]: map(chosen, "0") } };
+    assert.deepEqual(JSON.parse(patch), isListed ? listed : unlisted);
+  }
+}
+
 module.exports = {
   plainJsonLosesNothing,
   csvHasNoFormulas,
   streamsAreReadThroughSplitsWithinBounds,
   storageFiguresTellNothingFromZero,
   importedFilesAreReadExactlyOrRefused,
+  anAmbiguousColumnGetsNoType,
   aShellGetsTheWordsOfACommand,
   anUndoKnowsWhichItemsWouldExpire,
   anUndoLeavesDeletedItemsThatMayExpire,
+  anUndoNeverListsMorePathsThanARequestMay,
 };
