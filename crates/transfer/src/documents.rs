@@ -153,8 +153,9 @@ fn pass(scanner: &mut Scanner<'_>) -> Result<bool, Problem> {
 }
 
 fn page(scanner: &mut Scanner<'_>, to: &mut Receiver<'_>) -> Result<(), Problem> {
+    let line = scanner.line;
     scanner.expect(b'{')?;
-    to.has_next_page = false;
+    let mut has_next_page = false;
     let mut is_first = true;
     while scanner.has_next(b'}', &mut is_first)? {
         match scanner.name()?.as_str() {
@@ -167,10 +168,11 @@ fn page(scanner: &mut Scanner<'_>, to: &mut Receiver<'_>) -> Result<(), Problem>
                     scanner.advance(length);
                 }
             }
-            "LastEvaluatedKey" | "NextToken" => to.has_next_page |= pass(scanner)?,
+            "LastEvaluatedKey" | "NextToken" => has_next_page |= pass(scanner)?,
             _ => _ = pass(scanner)?,
         }
     }
+    to.end_page(line, has_next_page);
     Ok(())
 }
 

@@ -1,27 +1,26 @@
 //! Reads files one after the other, and passes their content to a sink.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use items::Kind;
 use templates::{Function, Parameters, Template};
 
 use crate::definition::Definition;
 use crate::error::{Error, Problem, quoted};
 use crate::find::{self, Source};
 use crate::item::{Doubt, Item};
+use crate::pipes::{Pipes, STDIN};
+use crate::rows::{Csv, Survey};
 use crate::schema::Schema;
 use crate::selection::Selection;
 use crate::template::{self, Application};
 use crate::text::{self, Bytes};
 use crate::{documents, dynamodb_local, rows};
 
-/// The path that stands for standard input.
-const STDIN: &str = "-";
 /// Further attributes that may be misread get no warning of their own.
 const MAX_DOUBTS: usize = 100;
 
@@ -31,8 +30,8 @@ pub enum Format {
     /// Any of the forms of JSON, or a template in YAML.
     #[default]
     Json,
-    /// CSV, with the types of the columns that are no strings.
-    Csv(Vec<(String, Kind)>),
+    /// CSV. [`Input::survey`] comes first, to choose the types of its columns.
+    Csv(Csv),
 }
 
 /// How to read.
@@ -88,6 +87,11 @@ pub trait Sink {
     fn existing(&mut self, _table: &str) -> Result<Option<Schema>, String> {
         Ok(None)
     }
+    /// Takes the last page of a table's scan, if it has a continuation key.
+    fn unfinished_scan(&mut self, at: Place) -> Result<(), String> {
+        self.warn(format!("{at}: the scan may have more items"));
+        Ok(())
+    }
     /// Takes a hint that the input may be incomplete, or may not be imported as it was meant.
     fn warn(&mut self, warning: String);
 }
@@ -96,6 +100,7 @@ pub trait Sink {
 #[derive(Debug)]
 pub struct Input {
     sources: Vec<Source>,
+    pipes: Pipes,
     bytes_read: Arc<AtomicU64>,
 }
 
@@ -126,8 +131,14 @@ impl Input {
                 return Err(Error::new(path.display(), "the folder has no files"));
             }
         }
+        let mut pipes = Pipes::default();
+        if paths.is_empty() || paths.iter().any(|it| it == Path::new(STDIN)) {
+            let held = pipes.hold_redirected_stdin();
+            held.map_err(|error| find::unreadable(Path::new(STDIN), error))?;
+        }
         Ok(Self {
             sources,
+            pipes,
             bytes_read: Arc::default(),
         })
     }
@@ -141,8 +152,34 @@ impl Input {
         };
         Self {
             sources: vec![source],
+            pipes: Pipes::default(),
             bytes_read: Arc::default(),
         }
+    }
+
+    /// Whether it has only files of DynamoDB Local.
+    pub fn is_dynamodb_local(&self) -> bool {
+        self.sources.iter().all(|it| it.is_database)
+    }
+
+    /// Whether [`read`](Self::read) may be called again. A pipe does not allow that.
+    pub fn can_read_twice(&self) -> bool {
+        let mut files = self.sources.iter().flat_map(|source| &source.files);
+        files.all(|(path, _)| self.pipes.can_reopen(path))
+    }
+
+    /// Copies each pipe to a private file, so that the input can be read twice.
+    pub fn copy_pipes(&mut self) -> Result<(), Error> {
+        for (path, _) in self.sources.iter().flat_map(|source| &source.files) {
+            if !self.pipes.can_reopen(path) {
+                self.pipes.copy(path).map_err(|error| {
+                    let advice = "give a file, or set TMPDIR to a folder with room";
+                    let problem = format!("can't copy it to a temporary file: {error}; {advice}");
+                    Error::new(name_of(path), problem)
+                })?;
+            }
+        }
+        Ok(())
     }
 
     /// The size of all files. `None` if one is a pipe.
@@ -160,8 +197,25 @@ impl Input {
         Arc::clone(&self.bytes_read)
     }
 
+    /// Reads all files as CSV for a table with these keys. Call [`copy_pipes`](Self::copy_pipes)
+    /// first. `skip` is [`Options::skip`].
+    pub fn survey(&self, csv: &Csv, schema: &Schema, mut skip: u64) -> Result<Survey, Error> {
+        let mut survey = Survey::default();
+        for (path, _) in self.sources.iter().flat_map(|source| &source.files) {
+            let name = name_of(path);
+            let opened = self.pipes.open(path);
+            let bytes = opened.map_err(|it| Error::new(&name, format!("can't read it: {it}")))?;
+            let lines = survey.add(&name, Box::new(bytes), csv, schema, skip);
+            let lines =
+                lines.map_err(|it| Error::new(format!("{name}, line {}", it.line), it.text))?;
+            skip = skip.saturating_sub(lines);
+        }
+        Ok(survey)
+    }
+
     /// Passes all definitions and items to the sink.
     pub fn read(&self, options: &Options, sink: &mut dyn Sink) -> Result<(), Error> {
+        self.bytes_read.store(0, Ordering::Relaxed);
         let mut to = Receiver {
             sink,
             selection: Selection::new(options.table.clone()),
@@ -171,7 +225,7 @@ impl Input {
             offset: 0,
             name: None,
             count: 0,
-            has_next_page: false,
+            unfinished: BTreeMap::new(),
             warned: Vec::new(),
             doubted: Vec::new(),
         };
@@ -182,11 +236,11 @@ impl Input {
         for source in others {
             self.read_source(source, options, &mut to)?;
         }
-        if to.has_next_page {
-            let file = to.file;
-            to.sink.warn(format!(
-                "{file}: the last page has a continuation key, so the scan may have more items"
-            ));
+        for (name, at) in to.unfinished {
+            if name.is_none_or(|it| to.selection.mentioned(&it).is_some()) {
+                let taken = to.sink.unfinished_scan(at.clone());
+                taken.map_err(|text| Error::new(at, text))?;
+            }
         }
         Ok(())
     }
@@ -265,7 +319,7 @@ impl Input {
                 });
             }
         }
-        if source.is_whole_scan && to.has_next_page {
+        if source.is_whole_scan && to.unfinished.contains_key(&to.name) {
             let text =
                 "the page after this one is missing. To do without, import the folder `data`";
             return Err(Error::new(&to.file, text));
@@ -274,21 +328,18 @@ impl Input {
     }
 
     fn read_file(&self, path: &Path, format: &Format, to: &mut Receiver<'_>) -> Result<(), Error> {
-        let bytes: Bytes<'_> = if path == Path::new(STDIN) {
-            to.file = "standard input".into();
-            Box::new(io::stdin().lock())
-        } else {
-            to.file = path.to_string_lossy().into();
-            let opened = File::open(path);
-            Box::new(opened.map_err(|it| Error::new(&to.file, format!("can't read it: {it}")))?)
-        };
+        to.file = name_of(path);
+        let opened = self.pipes.open(path);
+        let bytes: Bytes<'_> =
+            Box::new(opened.map_err(|it| Error::new(&to.file, format!("can't read it: {it}")))?);
         to.count = 0;
-        let text = text::decode(Box::new(Counted(bytes, &self.bytes_read)));
-        let text = text.map_err(|error| Problem::unreadable(1, &error));
-        let lines = text.and_then(|text| match format {
-            Format::Json => documents::read(text, to),
-            Format::Csv(types) => rows::read(text, types, to),
-        });
+        let bytes = Box::new(Counted(bytes, &self.bytes_read));
+        let lines = match format {
+            Format::Json => text::decode(bytes)
+                .map_err(|error| Problem::unreadable(1, &error))
+                .and_then(|text| documents::read(text, to)),
+            Format::Csv(csv) => rows::read(bytes, csv, to),
+        };
         let lines = lines.map_err(|problem| Error {
             restart: problem.spoils_file.then_some(to.offset),
             is_checked_first: problem.is_checked_first,
@@ -296,6 +347,15 @@ impl Input {
         })?;
         to.offset += lines;
         Ok(())
+    }
+}
+
+/// What messages call a file.
+fn name_of(path: &Path) -> Arc<str> {
+    if path == Path::new(STDIN) {
+        "standard input".into()
+    } else {
+        path.to_string_lossy().into()
     }
 }
 
@@ -327,8 +387,8 @@ pub(crate) struct Receiver<'a> {
     pub(crate) name: Option<String>,
     /// The number of items in this file so far.
     pub(crate) count: u64,
-    /// Whether the last page of a scan had a continuation key.
-    pub(crate) has_next_page: bool,
+    /// For each name, the latest page of a scan, if it has a continuation key.
+    unfinished: BTreeMap<Option<String>, Place>,
     warned: Vec<&'static str>,
     /// The doubts that have had their warning.
     doubted: Vec<Doubt>,
@@ -373,6 +433,15 @@ impl Receiver<'_> {
         };
         let defined = self.sink.define(&table, definition, self.place(line));
         defined.map_err(|text| Problem::at(line, text))
+    }
+
+    /// Notes the page of a scan that began in this line.
+    pub(crate) fn end_page(&mut self, line: u64, has_next_page: bool) {
+        if has_next_page {
+            self.unfinished.insert(self.name.clone(), self.place(line));
+        } else {
+            self.unfinished.remove(&self.name);
+        }
     }
 
     /// Warns only about the first line with this problem.

@@ -29,6 +29,10 @@ impl End {
                 (true, b'\\') => self.seen += 1,
                 (true, b'"') if self.depth == 0 => return Some(self.seen),
                 (_, b'"') => self.in_string = !self.in_string,
+                (true, _) => {
+                    let rest = &bytes[self.seen..];
+                    self.seen += memchr::memchr2(b'"', b'\\', rest).unwrap_or(rest.len());
+                }
                 (false, b'{' | b'[') => self.depth += 1,
                 (false, b'}' | b']') if self.depth == 1 => return Some(self.seen),
                 (false, b'}' | b']') if self.depth > 1 => self.depth -= 1,

@@ -78,6 +78,19 @@ impl Schema {
         Ok(key)
     }
 
+    /// The values in a text of [`key_of`](Self::key_of), for a message.
+    pub fn show_key(mut key: &str) -> String {
+        let mut values = Vec::new();
+        while let Some((length, rest)) = key.split_once(':')
+            && let Some((value, rest)) =
+                length.parse().ok().and_then(|it| rest.split_at_checked(it))
+        {
+            values.push(quoted(&value.escape_debug().to_string()));
+            key = rest;
+        }
+        values.join(", ")
+    }
+
     /// Checks that the table and its local indexes can hold the item.
     pub(crate) fn check(&self, item: &Item) -> Result<(), String> {
         self.key_of(item)?;

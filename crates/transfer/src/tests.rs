@@ -8,6 +8,7 @@ use serde_json::json;
 
 use super::*;
 
+mod columns;
 mod misreading;
 
 const ADA: &str = r#"{"id":{"S":"ada"},"n":{"N":"1.00000000000000000000001"}}"#;
@@ -69,6 +70,13 @@ fn into(table: &str) -> Options {
     }
 }
 
+fn typed(column: &str, kind: Kind) -> Csv {
+    Csv {
+        types: vec![(column.to_owned(), kind)],
+        ..Csv::default()
+    }
+}
+
 /// The log, or the error.
 fn read_folder(files: &[(&str, Vec<u8>)], options: &Options) -> String {
     let folder = tempfile::tempdir().unwrap();
@@ -85,6 +93,20 @@ fn read_folder(files: &[(&str, Vec<u8>)], options: &Options) -> String {
 
 fn read(text: &str, options: &Options) -> String {
     read_folder(&[("file", fill(text).into())], options)
+}
+
+#[test]
+fn a_finished_scan_does_not_hide_the_unfinished_one_of_another_table() {
+    let files = [
+        ("a.json", r#"{"Items":[],"NextToken":"x"}"#.into()),
+        ("b.json", r#"{"Items":[]}"#.into()),
+    ];
+    let seeds = Options {
+        names_from_files: true,
+        ..Options::default()
+    };
+    assert_eq!(read_folder(&files, &seeds), "warning");
+    assert_eq!(read_folder(&files, &into("t")), "");
 }
 
 #[test]
@@ -134,7 +156,7 @@ fn the_encoding_makes_no_difference() {
     }
     let rows = "\u{feff}id\na\nb".encode_utf16().flat_map(u16::to_le_bytes);
     let options = Options {
-        format: Format::Csv(Vec::new()),
+        format: Format::Csv(Csv::default()),
         ..into("t")
     };
     let error = read_folder(&[("file.csv", rows.chain([0]).collect())], &options);
@@ -298,8 +320,10 @@ fn csv_has_any_delimiter_and_the_given_types() {
         ),
         ("id,m\na,b", Kind::S, "column `n`, for --types"),
         ("ID,n\na,b", Kind::S, "but has `ID`, `n`"),
-        ("id, n\na, b", Kind::S, "warning t"),
-        ("id, m, n\na,\"c\", b", Kind::S, "warning t"),
+        ("id,n\na, b", Kind::S, "warning t"),
+        ("id, n\na, b", Kind::S, r#""n":{"S":"b"}"#),
+        ("id, m, n\na,\" c\", b", Kind::S, r#""m":{"S":" c"}"#),
+        ("id, n\na, \"b\"", Kind::S, "before an opening quote"),
         (
             "id (S);n (S);m (NS)\na;b;{ 1, 2 }",
             Kind::S,
@@ -311,7 +335,7 @@ fn csv_has_any_delimiter_and_the_given_types() {
         ("id (S);n (S)\nid (S);n (S)", Kind::S, "the row repeats"),
     ] {
         let options = Options {
-            format: Format::Csv(vec![("n".to_owned(), kind)]),
+            format: Format::Csv(typed("n", kind)),
             ..into("t")
         };
         let found = read(text, &options);

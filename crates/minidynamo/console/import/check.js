@@ -90,6 +90,20 @@ function sizeOf(value, level) {
 }
 
 /**
+ * A text that is the same for equal values, however they are written. The value must be valid.
+ * @param {Value} value
+ * @returns {string}
+ */
+export function identityOf(value) {
+  const type = typeOf(value);
+  const content = value[type];
+  if (type === "BOOL" || type === "NULL") return `${type}:${content}`;
+  if (type === "L") return `L[${content.map(identityOf)}]`;
+  if (type === "M") return `M[${Object.entries(content).map(([name, it]) => JSON.stringify(name) + identityOf(it)).sort()}]`;
+  return type + JSON.stringify([content].flat().map((it) => checkScalar(type[0], it).identity).sort());
+}
+
+/**
  * @param {Table} table
  * @param {Item} item
  * @param {string} name An attribute that is a key of the table or of an index.

@@ -1,9 +1,10 @@
 // Imports a file into a table. It shows what the file has before it writes.
 
+import { hasReason } from "../api.js";
 import { allowSubmit, ask, toast } from "../dialogs.js";
-import { failed, field, h, input, loading, patch, select, show } from "../dom.js";
+import { checkbox, failed, field, h, input, loading, patch, select, show } from "../dom.js";
 import { count, number, sentence } from "../format.js";
-import { writeAll } from "../items/batches.js";
+import { insertAll, writeAll } from "../items/batches.js";
 import { TYPES, preview } from "../items/values.js";
 import { commandBlock, commandLine } from "../shell.js";
 import { MOST_BYTES, checkedItems, readFile } from "./file.js";
@@ -11,6 +12,9 @@ import { MOST_BYTES, checkedItems, readFile } from "./file.js";
 /** @typedef {import("../api.js").Table} Table */
 /** @typedef {import("../items/values.js").Item} Item */
 /** @typedef {import("./file.js").Content} Content */
+
+/** @type {[string, string][]} What to do if the table has another item with an item's key. */
+const IF_EXISTING = [["stop", "Stop the import"], ["keep", "Keep the table's item"], ["overwrite", "Overwrite it, with all its attributes"]];
 
 /**
  * The fields for the types of a CSV file's columns.
@@ -21,7 +25,7 @@ function typeFields(columns, changed) {
   const types = Object.entries(TYPES).map(([type, [text]]) => /** @type {[string, string]} */ ([type, text]));
   const fields = columns.filter((column) => column.name !== "").map((column) => {
     const name = preview({ S: column.name }, 40);
-    const choice = select(types, column.type, { disabled: column.isFixed, "aria-label": `Type of ${name}` });
+    const choice = select(column.doubt ? [["", "Choose…"], ...types] : types, column.type, { disabled: column.isFixed, "aria-label": `Type of ${name}` });
     choice.onchange = () => {
       column.type = choice.value;
       changed();
@@ -35,38 +39,56 @@ function typeFields(columns, changed) {
  * @param {Content} content
  * @param {Item[]} items
  */
-function summary({ entries, warnings, columns }, items) {
-  const repeats = entries.length - items.length;
-  const doubts = columns.map(({ name, type, oddCell }) => {
-    return type === "S" && oddCell && `The column ${preview({ S: name }, 40)} has numbers, but becomes text because of the cell ${preview({ S: oddCell }, 40)}. Check its type.`;
-  });
-  const all = [...warnings, ...doubts, repeats > 0 && `This leaves out ${count(repeats, "item")} whose key occurs again later in the file.`];
+function summary({ warnings }, items) {
   return [
     h("p", { role: "status" }, h("strong", {}, `The file has ${count(items.length, "item")}.`), " The first one is ", h("code", {}, preview({ M: items[0] }, 200))),
-    ...all.map((text) => text && h("p", { class: "notice warning" }, text)),
+    ...warnings.map((text) => h("p", { class: "notice warning" }, text)),
   ];
 }
 
 /**
  * @param {Table} table
  * @param {Item[]} items
+ * @param {string} ifExisting One of `IF_EXISTING`.
  * @param {AbortSignal} stop
  * @param {HTMLElement} progress
+ * @returns {Promise<number>} How many items it has skipped.
  */
-async function putAll(table, items, stop, progress) {
+async function putAll(table, items, ifExisting, stop, progress) {
   let written = 0;
+  let skipped = 0;
   const advance = (/** @type {number} */ more) => {
     written += more;
     patch(progress, `Imported ${number(written)} of ${number(items.length)}…`);
   };
+  const conflict = (/** @type {Item} */ item) => {
+    skipped += 1;
+    if (ifExisting === "keep") return;
+    const key = Object.fromEntries(table.KeySchema.map(({ AttributeName }) => [AttributeName, item[AttributeName]]));
+    throw new Error(`The table already has another item with the key ${preview({ M: key }, 200)}. Choose whether to keep or to overwrite such items.`);
+  };
   try {
     advance(0);
-    await writeAll(table, items.map((Item) => ({ PutRequest: { Item } })), stop, advance);
+    if (ifExisting === "overwrite") await writeAll(table, items.map((Item) => ({ PutRequest: { Item } })), stop, advance);
+    else await insertAll(table, items, stop, advance, conflict);
+    return skipped;
   } catch (error) {
-    throw new Error(`${sentence(error)} Imported at least ${number(written)} of ${count(items.length, "item")}, which stay. Another import writes all of them again.`, { cause: error });
+    const advice = ifExisting !== "overwrite" && hasReason(error, "PERMISSION_DENIED") ? " Unless you overwrite items, the key must also be allowed to read them." : "";
+    throw new Error(`${sentence(error)}${advice} Imported at least ${number(written)} of ${count(items.length, "item")}, which stay. You can import the file again.`, { cause: error });
   } finally {
     patch(progress);
   }
+}
+
+/**
+ * Names what the import would lose, and asks the user to accept it.
+ * @param {string[]} losses
+ * @param {(isAccepted: boolean) => void} changed
+ */
+function lossFields(losses, changed) {
+  const { box, element } = checkbox("Accept this loss");
+  box.onchange = () => changed(box.checked);
+  return [...losses.map((text) => h("p", { class: "notice warning" }, text)), element];
 }
 
 /**
@@ -76,6 +98,7 @@ async function putAll(table, items, stop, progress) {
 export function importFile(table, changed) {
   const name = table.TableName;
   const chooser = input({ type: "file", required: true });
+  const ifExisting = select(IF_EXISTING, "stop");
   const [types, report, progress] = [h("div", { class: "stack" }), h("div", { class: "stack" }), h("div", { class: "hint", role: "status" })];
   /** @type {Item[]} Those that the report shows. */
   let ready = [];
@@ -92,11 +115,13 @@ export function importFile(table, changed) {
       const content = known ?? (await readFile(table, file));
       if (own !== checks) return;
       if (!known && content.columns.length > 0) show(types, typeFields(content.columns, () => void check(content)));
-      const items = await checkedItems(table, content.entries);
+      const open = content.columns.find((it) => it.type === "");
+      if (open) throw new Error(`Choose the type of the column ${preview({ S: open.name }, 40)}. ${open.doubt}`);
+      const { items, losses } = await checkedItems(table, content);
       if (own !== checks) return;
       ready = items;
-      allowSubmit(dialog, true);
-      show(report, summary(content, items));
+      allowSubmit(dialog, losses.length === 0);
+      show(report, summary(content, items), losses.length > 0 && lossFields(losses, (isAccepted) => allowSubmit(dialog, isAccepted)));
     } catch (error) {
       if (own !== checks) return;
       const command = commandLine("import", [name, file.name], /\.[ct]sv(\.gz)?$/i.test(file.name) ? ["--format", "csv"] : []);
@@ -110,15 +135,16 @@ export function importFile(table, changed) {
     h("p", { class: "hint" }, `JSON or CSV as from Download, or lines or a list of items in JSON, up to ${MOST_BYTES / 1e6} MB. For more, use `, h("code", {}, "minidynamo import"), "."),
     types,
     report,
-    h("p", { class: "notice warning" }, "Each item overwrites the table's item with the same key, with all its attributes."),
+    field("If the table has another item with the same key", ifExisting),
     progress,
   ];
   let hasBegun = false;
   const dialog = ask({ title: `Import a file into ${name}`, submit: "Import", stops: true }, content, async (stop) => {
     const items = ready;
     hasBegun = true;
-    await putAll(table, items, stop, progress);
-    toast(`Imported ${count(items.length, "item")}.`);
+    const skipped = await putAll(table, items, ifExisting.value, stop, progress);
+    const rest = skipped > 0 ? `, and skipped ${count(skipped, "item")} whose key the table already had` : "";
+    toast(`Imported ${count(items.length - skipped, "item")}${rest}.`);
   });
   allowSubmit(dialog, false);
   dialog.classList.add("wide");

@@ -1,20 +1,26 @@
 // Reads a file of items, and checks all of it.
 
+import { dynamodb, hasReason } from "../api.js";
+import { count } from "../format.js";
 import { keyNames } from "../items/requests.js";
+import { preview } from "../items/values.js";
 import { sleep } from "../work.js";
-import { checkItem } from "./check.js";
+import { checkItem, identityOf } from "./check.js";
 import { readCsv } from "./csv.js";
 import { readJson } from "./json.js";
 
 /** @typedef {import("../api.js").Table} Table */
 /** @typedef {import("../items/values.js").Item} Item */
 /** @typedef {{line: number, read: () => Item}} Entry */
-/** @typedef {{entries: Entry[], warnings: string[], columns: import("./csv.js").Column[]}} Content Only CSV has columns. */
+/** @typedef {{entries: Entry[], warnings: string[], columns: import("./csv.js").Column[], isUnfinished?: boolean}} Content Only CSV has columns, and only a scan is unfinished. */
+/** @typedef {{line: number, item: Item}} Found */
 
 /** The browser holds the file's text and all its items in memory. */
 export const MOST_BYTES = 20_000_000;
 /** The page responds to the user after so many items. */
 const ITEMS_AT_A_TIME = 2000;
+/** So many of the table's items are asked for their types. */
+const SAMPLE_ITEMS = 1000;
 
 /**
  * The bytes of a file, which may be gzipped.
@@ -46,33 +52,57 @@ function decode(bytes) {
 
 /**
  * @param {Table} table
+ * @returns {Promise<Item[] | undefined>} Nothing if the key may not read the items.
+ */
+async function sampleOf({ TableName }) {
+  try {
+    return (await dynamodb("Scan", { TableName, Limit: SAMPLE_ITEMS, ConsistentRead: true })).Items;
+  } catch (error) {
+    if (hasReason(error, "PERMISSION_DENIED")) return undefined;
+    throw error;
+  }
+}
+
+/**
+ * @param {Table} table
  * @param {Blob} file
  * @returns {Promise<Content>}
  */
 export async function readFile(table, file) {
   const text = decode(await bytesOf(file));
   const keyTypes = new Map(table.AttributeDefinitions.map((it) => [it.AttributeName, it.AttributeType]));
-  const content = /^\s*([[{]|$)/.test(text) ? readJson(text, keyNames(table)) : readCsv(text, keyNames(table), keyTypes);
+  const content = /^\s*([[{]|$)/.test(text) ? readJson(text, keyNames(table)) : readCsv(text, keyNames(table), keyTypes, await sampleOf(table));
   if (content.entries.length === 0) throw new Error("This file has no items.");
   return content;
 }
 
 /**
- * The items to write. Of several with one key, the last one stays.
+ * The items to write, and what an import of them would lose. Of several with one key, the last one stays.
  * @param {Table} table
- * @param {Entry[]} entries
+ * @param {Content} content
  */
-export async function checkedItems(table, entries) {
-  /** @type {Map<string, Item>} */
-  const items = new Map();
+export async function checkedItems(table, { entries, isUnfinished }) {
+  /** @type {Map<string, Found>} */
+  const found = new Map();
+  let replaced = 0;
+  let example = "";
   for (const [position, { line, read }] of entries.entries()) {
     if (position > 0 && position % ITEMS_AT_A_TIME === 0) await sleep(0);
     try {
       const item = read();
-      items.set(checkItem(table, item), item);
+      const key = checkItem(table, item);
+      const earlier = found.get(key);
+      if (earlier && identityOf({ M: earlier.item }) !== identityOf({ M: item })) {
+        replaced++;
+        example ||= `Line ${line} has the key ${keyNames(table).map((name) => preview(item[name], 40)).join(", ")} of line ${earlier.line}, with other content.`;
+      }
+      found.set(key, { line, item });
     } catch (error) {
       throw new Error(`Line ${line}, item ${position + 1}: ${error instanceof Error ? error.message : error}`, { cause: error });
     }
   }
-  return [...items.values()];
+  const losses = [];
+  if (replaced > 0) losses.push(`${example} Repeated keys lose ${count(replaced, "item")} in all, because only the last item of each key stays. Check the table's keys.`);
+  if (isUnfinished) losses.push("The last page has a continuation key, so the scan may have more items than the file.");
+  return { items: [...found.values()].map((it) => it.item), losses };
 }

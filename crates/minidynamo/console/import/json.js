@@ -15,8 +15,8 @@ const RESPONSE = ["Items", "Count", "ScannedCount", "ConsumedCapacity", "LastEva
 class Reader {
   /** @type {Entry[]} */
   entries = [];
-  /** @type {Set<string>} */
-  warnings = new Set();
+  /** Whether the latest page of a scan has a continuation key. */
+  isUnfinished = false;
   #text;
   #keys;
   #line = 1;
@@ -95,7 +95,7 @@ class Reader {
     const isResponse = Array.isArray(json.Items) && names.every((name) => RESPONSE.includes(name));
     const isExported = names.length === 1 && json.Item?.constructor === Object;
     if (hasKey || !(isResponse || isExported)) return void this.entries.push({ line: this.#lineOf(span.start), read: () => parseItem(text) });
-    if (json.LastEvaluatedKey || json.NextToken) this.warnings.add("The file has a page of a scan or a query that is not the last one. Check that it has all pages.");
+    if (isResponse) this.isUnfinished = Boolean(json.LastEvaluatedKey || json.NextToken);
     for (const part of this.#parts(inside(span))) {
       if (/"Items"\s*:\s*$/.test(part.before)) this.readValues(inside(part), false);
       if (/"Item"\s*:\s*$/.test(part.before)) this.#readObject(part);
@@ -120,5 +120,5 @@ function inside({ start, end }) {
 export function readJson(text, keys) {
   const reader = new Reader(text, keys);
   reader.readValues({ start: 0, end: text.length }, true);
-  return { entries: reader.entries, warnings: [...reader.warnings], columns: [] };
+  return { entries: reader.entries, warnings: [], columns: [], isUnfinished: reader.isUnfinished };
 }

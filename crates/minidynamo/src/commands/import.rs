@@ -4,12 +4,15 @@
 //! command's task prepares the tables, and writes several batches at once.
 
 mod batches;
+mod csv;
 mod dynamodb_local;
 mod large;
 mod left_out;
 mod local_only;
+mod losses;
 mod mappings;
 mod pipeline;
+mod repeats;
 mod seed;
 mod tables;
 mod write;
@@ -21,12 +24,14 @@ use std::sync::atomic::Ordering;
 use client::Reason;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
-use transfer::{Input, Kind, Options, Parameters};
+use transfer::{Input, Options, Parameters};
 
 pub(crate) use self::dynamodb_local::copy_dynamodb_local;
-use self::pipeline::Import;
+use self::losses::Losses;
+use self::pipeline::{Import, Refusal};
 pub use self::seed::InterruptedSeed;
 pub(crate) use self::seed::Seed;
+use self::write::Existing;
 use super::Context;
 use crate::failure::Failure;
 use crate::output;
@@ -36,22 +41,24 @@ Examples:
   minidynamo import people < people.json
   minidynamo import people scan-1.json scan-2.json.gz
   minidynamo import ./backup                  all tables of a directory, under their own names
-  minidynamo import books books.csv --format csv --types price:N,lent:BOOL
+  minidynamo import books books.csv --format csv --types isbn:S
   minidynamo import ./template.yaml --parameter Stage=test
   minidynamo import ./shared-local-instance.db
   minidynamo import people --skip 20000 < people.json
 
 It reads what `export` writes, DynamoDB's exports to S3, dynamodump's directories, the output of scans \
 and queries, batch-write files, NoSQL Workbench models, the file of DynamoDB Local, and arrays or lines of JSON with or without \
-types. Files may be gzipped. A missing table is created if the input defines it. Items with the \
-same keys are replaced, and the later one stays. If the import fails, the error has the option \
-that continues it.
+types. Files may be gzipped. A missing table is created if the input defines it. It stops at an item \
+that the table has with other content, unless you add --overwrite or --keep-existing. It \
+refuses a key that the input has twice with different content, unless you add --accept-loss. If the import \
+fails, the error has the option that continues it.
 
 Templates of CloudFormation, SAM, CDK and Serverless give their tables and triggers. So does a
 plan of Terraform, as `terraform show -json` prints it.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct Args {
     /// Name of the table. It replaces the name in the input, or selects one of several. An
     /// argument with a `/` is the first PATH
@@ -66,15 +73,25 @@ pub struct Args {
     /// What the files contain: json or csv
     #[arg(long, default_value = "json", hide_possible_values = true)]
     pub format: Format,
-    /// Types of the CSV columns that are no keys and no strings, like price:N,lent:BOOL
-    #[arg(long, value_name = "NAME:TYPE", value_delimiter = ',', value_parser = column)]
-    pub types: Vec<(String, Kind)>,
+    #[command(flatten)]
+    pub csv: csv::Flags,
     /// Value of a parameter or variable in a template. May be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     pub parameter: Vec<String>,
-    /// In a file of DynamoDB Local, leave out the items that DynamoDB would refuse, and name them
+    /// Accept an input that has a key twice, other keys than the table, or an unfinished scan. The
+    /// last item of each key stays
+    #[arg(long)]
+    pub accept_loss: bool,
+    /// In a file of DynamoDB Local, leave out the items that DynamoDB would refuse, and name them.
+    /// Of several with one key, keep the last
     #[arg(long)]
     pub skip_invalid_items: bool,
+    /// Replace an item that the table has with other content
+    #[arg(long)]
+    pub overwrite: bool,
+    /// Leave an item that the table has with other content, and go on
+    #[arg(long, conflicts_with = "overwrite")]
+    pub keep_existing: bool,
     /// Only check the input: create and write nothing
     #[arg(long)]
     pub dry_run: bool,
@@ -89,14 +106,6 @@ pub enum Format {
     Csv,
 }
 
-fn column(text: &str) -> Result<(String, Kind), String> {
-    let parsed = text.rsplit_once(':').and_then(|(name, kind)| {
-        let kind = Kind::from_name(&kind.trim().to_ascii_uppercase())?;
-        Some((name.trim().to_owned(), kind))
-    });
-    parsed.ok_or_else(|| "expected NAME:TYPE, with S, N, B, BOOL, NULL, L, M, SS, NS or BS".into())
-}
-
 fn parameters(pairs: &[String]) -> Result<Parameters, Failure> {
     let parse = |pair: &String| match pair.split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
@@ -109,6 +118,16 @@ fn parameters(pairs: &[String]) -> Result<Parameters, Failure> {
 }
 
 impl Args {
+    fn existing(&self) -> Existing {
+        if self.overwrite {
+            Existing::Overwrite
+        } else if self.keep_existing {
+            Existing::Keep
+        } else {
+            Existing::Refuse
+        }
+    }
+
     fn into_options(mut self) -> Result<(Vec<PathBuf>, Options), Failure> {
         if self.table.contains('/') || matches!(self.table.as_str(), "." | ".." | "-") {
             self.paths.insert(0, std::mem::take(&mut self.table).into());
@@ -128,11 +147,7 @@ impl Args {
                 "reading items from the terminal until Ctrl-D; to read a file: minidynamo import TABLE FILE",
             );
         }
-        let format = match self.format {
-            Format::Csv => transfer::Format::Csv(self.types),
-            Format::Json if self.types.is_empty() => transfer::Format::Json,
-            Format::Json => return Err(Failure::usage("--types needs --format csv")),
-        };
+        let format = self.csv.into_format(self.format)?;
         let options = Options {
             table: Some(self.table).filter(|name| !name.is_empty()),
             names_from_files: false,
@@ -148,14 +163,19 @@ impl Args {
 /// Writes the items, and tells their number on standard error. JSON output has it too.
 pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let is_dry = args.dry_run;
-    let (paths, options) = args.into_options()?;
+    let losses = Losses::of_command(args.accept_loss);
+    let existing = args.existing();
+    let (paths, mut options) = args.into_options()?;
     let input = Input::find(&paths).map_err(|error| Failure::usage(error.message))?;
+    let input = csv::choose_types(&context.client, input, &mut options).await?;
     let (bar, bytes_read) = (progress_bar(input.bytes()), input.bytes_read());
     let show = |items: usize| {
         bar.set_position(bytes_read.load(Ordering::Relaxed));
         bar.set_message(count(items));
     };
     let mut import = Import::new(&context.client, is_dry);
+    import.existing = existing;
+    import.losses = losses;
     let result = import.run(input, options, &show).await;
     bar.finish_and_clear();
     // A run that continues does not look at the written items again.
@@ -171,12 +191,16 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     for (name, table) in &import.tables {
         let items = table.items;
         let (remark, document) = if is_dry {
-            let document = json!({ "table": name, "imported": 0, "checked": items });
+            let document = json!({ "table": name, "imported": 0, "skipped": 0, "checked": items });
             let remark = format!("checked {} for {name}, and wrote nothing", count(items));
             (remark, document.to_string())
         } else {
-            let remark = format!("imported {} into {name}", count(items));
-            (remark, output::json::imported(name, items))
+            let mut remark = format!("imported {} into {name}", count(items));
+            if table.skipped > 0 {
+                let skipped = count(table.skipped);
+                remark = format!("{remark}, and skipped {skipped} whose key it already had");
+            }
+            (remark, output::json::imported(name, items, table.skipped))
         };
         output::remark(&remark);
         if context.json() {
@@ -208,12 +232,19 @@ fn advice(failure: &Failure, import: &Import<'_>, is_dry: bool) -> String {
             )
         }
         Some(table) => format!("create the table {table} first"),
-        None => "remove the cause".to_owned(),
+        None => import.remedy.unwrap_or("remove the cause").to_owned(),
     };
     let (items, skip) = (count(import.items()), import.done);
-    if is_dry {
+    if import.refusal == Some(Refusal::Loss) && (is_dry || import.items() == 0) {
+        "no item was imported".to_owned()
+    } else if import.refusal == Some(Refusal::Loss) {
+        format!("imported {items} before that, which stay")
+    } else if is_dry {
         format!("{remedy}; nothing was written")
-    } else if import.has_failed_check && import.created.is_empty() && import.items() == 0 {
+    } else if import.refusal == Some(Refusal::Invalid)
+        && import.created.is_empty()
+        && import.items() == 0
+    {
         "nothing was created".to_owned()
     } else if is_missing && import.items() == 0 {
         remedy

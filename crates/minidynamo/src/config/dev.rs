@@ -14,7 +14,7 @@ pub struct Args {
     /// Section `[dev]` of the file.
     #[command(flatten)]
     pub settings: Settings,
-    /// If --seed is a file of DynamoDB Local, leave out the items that DynamoDB would refuse
+    /// Let --seed lose items, as `import --accept-loss --skip-invalid-items` does
     #[arg(long)]
     pub skip_invalid_items: bool,
     /// What becomes of the tables of an interrupted --seed: delete or keep [default: don't start]

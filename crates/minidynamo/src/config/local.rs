@@ -53,7 +53,8 @@ pub struct Args {
     /// Among several files of DynamoDB Local in -dbPath, copy the shared one
     #[arg(long = "sharedDb", alias = "shared-db")]
     pub shared_db: bool,
-    /// In a file of DynamoDB Local, leave out the items that DynamoDB would refuse, and name them
+    /// Let a file of DynamoDB Local or --seed lose items, as `import --accept-loss
+    /// --skip-invalid-items` does
     #[arg(long)]
     pub skip_invalid_items: bool,
     /// What becomes of the tables of an interrupted --seed: delete or keep [default: don't start]

@@ -406,7 +406,10 @@ async fn import_and_export_continue(cli: &Cli, program: &str, directory: &Direct
     let file = directory.path().join("lines.json");
     let import = async |lines: &[String], options: &str| {
         std::fs::write(&file, lines.join("\n")).unwrap();
-        let command = format!("{program} import parts {options} < '{}'", file.display());
+        let command = format!(
+            "cat '{}' | {program} import parts {options}",
+            file.display()
+        );
         Output::of("sh", &["-c", &command]).await
     };
     let people = cli.ok(&["export", "people"]).await;

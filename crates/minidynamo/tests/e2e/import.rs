@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::support::{Cli, Directory, Http, Process, binary, eventually, root};
+use crate::support::{Cli, Directory, Http, Output, Process, binary, eventually, root};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_seed_fills_an_empty_database_and_the_later_of_two_items_stays() {
+async fn a_later_seed_replaces_items_and_an_import_loses_none_unasked() {
     let directory = Directory::of_this_test();
     let path = |name| directory.path().join(name).to_str().unwrap().to_owned();
     let (seed, rows, data) = (path("birds.json"), path("rows.csv"), path("data"));
@@ -20,27 +20,101 @@ async fn a_seed_fills_an_empty_database_and_the_later_of_two_items_stays() {
     let items = (0..120).map(|seen| json!({ "ring": seen % 30, "seen": seen }));
     let lines = std::iter::once(definition).chain(items);
     let lines: Vec<_> = lines.map(|line| line.to_string()).collect();
-    fs::write(&seed, lines.join("\n")).unwrap();
+    let later = path("birds.jsonl");
+    fs::write(&seed, lines[..31].join("\n")).unwrap();
+    fs::write(&later, lines[91..].join("\n")).unwrap();
     fs::write(&rows, "ring;seen\n7;1\n7.0;2\n").unwrap();
     let flags = ["local", "-port", "0", "-dbPath", &data, "--seed", &seed];
+    let flags = [&flags[..], &["--seed", &later]].concat();
     let mut local = Process::new(&directory, "local", flags);
     local.start().await;
 
     let cli = Cli::new(local.address());
+    losses_need_their_flag(&cli, local.address(), &path("input"), &lines).await;
     let import = ["import", "birds", &rows, "--format=csv", "--types=seen:N"];
+    let import = [&import[..], &["--accept-loss", "--overwrite"]].concat();
     cli.ok(&[&import[..], &["--dry-run"]].concat()).await;
     let exported = cli.ok(&["export", "birds"]).await;
     for seen in 90..120 {
         assert!(exported.contains(&format!(r#""seen":{{"N":"{seen}"}}"#)));
     }
     let imported = cli.run(&import).await;
-    assert_eq!(imported.stderr, "imported 2 items into birds\n");
+    assert!(imported.stderr.ends_with("\nimported 1 item into birds\n"));
 
     local.kill();
     local.start().await;
     let cli = Cli::new(local.address());
     let exported = cli.ok(&["export", "birds"]).await;
     assert!(exported.contains(r#""seen":{"N":"2"}"#), "{exported}");
+    a_piped_csv_gets_its_types(&cli, local.address(), &rows).await;
+}
+
+/// The table's items have numbers in `seen`.
+async fn a_piped_csv_gets_its_types(cli: &Cli, router: &str, file: &str) {
+    let run = async |text: &[u8]| {
+        fs::write(file, text).unwrap();
+        let script = r#"cat "$2" | "$0" --router "$1" import birds --format csv --encoding latin1"#;
+        Output::of("sh", &["-c", script, binary(), router, file]).await
+    };
+    let refused = run(b"ring;seen\n500;1\n501;007\n").await;
+    refused.assert_failed(2, "line 3: `007` in column `seen` does not fit the type N");
+    let imported = run(b"Birds\nring;grams;place\n500;12,5;K\xf6ln\n").await;
+    let choice = "types of the columns: `grams` N (decimal comma), `place` S\n";
+    assert!(imported.stderr.contains(choice), "{}", imported.stderr);
+    let exported = cli.ok(&["export", "birds"]).await;
+    for value in [r#""grams":{"N":"12.5"}"#, r#""place":{"S":"Köln"}"#] {
+        assert!(exported.contains(value), "{exported}");
+    }
+}
+
+/// `lines` are a definition, and then four items for each of 30 keys.
+async fn losses_need_their_flag(cli: &Cli, router: &str, file: &str, lines: &[String]) {
+    let run = async |text: &str, command: &str| {
+        fs::write(file, text).unwrap();
+        let script = command.replace("IMPORT", r#""$0" --router "$1" import"#);
+        Output::of("sh", &["-c", &script, binary(), router, file]).await
+    };
+    let repeats = lines.join("\n");
+    let other_keys = lines[0].replace("ring", "seen");
+    let page = r#"{"Items": [{"ring": 99}], "LastEvaluatedKey": {"ring": 99}}"#;
+    for (text, command, error) in [
+        (&*repeats, r#"IMPORT copy "$2""#, "lose 90 items"),
+        (
+            &*repeats,
+            r#"IMPORT copy --overwrite <"$2""#,
+            "line 32: the key `0`",
+        ),
+        (
+            &*other_keys,
+            r#"IMPORT birds "$2" --overwrite"#,
+            "keys seen:N",
+        ),
+        (page, r#"IMPORT birds "$2" --overwrite"#, "continuation key"),
+    ] {
+        let failed = run(text, command).await;
+        failed.assert_failed(2, error);
+        assert!(failed.stderr.ends_with("; no item was imported\n"));
+    }
+    assert!(!cli.ok(&["list-tables"]).await.contains("copy"));
+    assert_eq!(cli.ok(&["export", "birds"]).await.lines().count(), 30);
+
+    // Only the last items are written, so the second run finds equal ones.
+    for command in [r#"cat "$2" | IMPORT copy"#, r#"IMPORT copy "$2""#] {
+        let imported = run(&repeats, &format!("{command} --accept-loss")).await;
+        assert!(imported.stderr.ends_with("\nimported 30 items into copy\n"));
+    }
+    let exported = cli.ok(&["export", "copy"]).await;
+    assert!((90..120).all(|seen| exported.contains(&format!(r#""seen":{{"N":"{seen}"}}"#))));
+    for flags in [
+        "",
+        "--overwrite",
+        "--keep-existing",
+        "--overwrite --skip 91",
+    ] {
+        let failed = run(&repeats, &format!(r#"cat "$2" | IMPORT copy {flags}"#)).await;
+        assert_ne!(failed.code, 0, "{flags}");
+        assert!(flags.is_empty() || failed.stderr.contains("lose 90 items"));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -62,7 +136,7 @@ async fn a_killed_seed_is_not_served_and_is_replaced_on_request() {
     let replacing = ["--interrupted-seed", "delete", "--seed"];
     let seeded = [&plain[..], &replacing, &[seed.to_str().unwrap()]].concat();
     let mut local = Process::new(&directory, "local", seeded);
-    write_seed("early", 1_000_000);
+    write_seed("early", 50_000);
     local.spawn();
     eventually("an item is logged", Duration::from_mins(1), || async {
         let files = fs::read_dir(data.join("node-1/log")).into_iter().flatten();

@@ -14,6 +14,8 @@ use crate::support::{Directory, Http, Output, binary, eventually};
 const SAMPLE: &str = include_str!("../../../transfer/src/dynamodb_local/sample.sql");
 const WITHIN: Duration = Duration::from_secs(60);
 const INVALID: &str = r#"INSERT INTO sessions VALUES ('b', '{"id":{"S":"b"},"tags":{"SS":[]}}')"#;
+const REPEATED: &str = r#"INSERT INTO sessions VALUES
+    ('x', '{"id":{"S":"z"},"v":{"N":"1"}}'), ('y', '{"id":{"S":"z"},"v":{"N":"2"}}')"#;
 
 /// Writes the sample into a folder, and runs these statements on it.
 fn write_file(folder: &Path, sql: &str) -> PathBuf {
@@ -131,11 +133,12 @@ async fn a_start_that_is_killed_during_or_after_the_copy_loses_no_item() {
 async fn a_locked_file_or_a_bad_item_stops_the_start_and_leaves_nothing() {
     let directory = Directory::of_this_test();
     let folder = directory.path().join("project");
-    let file = write_file(&folder.join("data"), INVALID);
+    let file = write_file(&folder.join("data"), REPEATED);
     let writer = Connection::open(file).unwrap();
     for (sql, cause) in [
         ("BEGIN IMMEDIATE", "stop DynamoDB Local"),
-        ("ROLLBACK", "add --skip-invalid-items"),
+        ("ROLLBACK", "add --skip-invalid-items to keep the last"),
+        (INVALID, "DynamoDB would refuse this item"),
     ] {
         writer.execute_batch(sql).unwrap();
         let output = run(&folder, "local -port 0 -dbPath data").await;
@@ -155,7 +158,7 @@ async fn a_locked_file_or_a_bad_item_stops_the_start_and_leaves_nothing() {
     assert!(local.stderr().contains(r#"{"id":{"S":"b"}} is left out"#));
     assert_eq!(
         count(&Http::of(&local), json!({"TableName": "sessions"})).await,
-        1
+        2
     );
 }
 

@@ -1,7 +1,8 @@
 //! Packs the items into batches, on the thread that reads the input.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot};
 use transfer::{Application, Definition, Input, Item, Options, Place, Schema, Sink};
@@ -12,6 +13,8 @@ use crate::failure::Failure;
 const MAX_ITEMS: usize = 25;
 /// The most JSON in a request that has several items.
 const MAX_BYTES: usize = 1 << 20;
+/// The reading thread is at most so many events ahead.
+const MAX_EVENTS: usize = 4;
 /// The error with which reading ends after the import has failed. Nobody sees it.
 const ENDED: &str = "the import has ended";
 
@@ -25,32 +28,41 @@ pub(super) enum Event {
     Existing(String, oneshot::Sender<Option<Schema>>),
     Batch(Batch),
     Warning(String),
+    /// The last page of a scan, which has a continuation key.
+    UnfinishedScan(Place),
     End(Result<(), transfer::Error>),
 }
 
-/// Items of one table with different keys.
+/// Items of one table. The reading thread may give several of them the same key.
 #[derive(Default)]
 pub(super) struct Batch {
     pub(super) table: String,
     pub(super) entries: Vec<Entry>,
-    /// The number of items that were read, also those that a later one replaced.
-    pub(super) count: usize,
     /// The length of their JSON.
     pub(super) bytes: usize,
     /// The lines to skip once this batch and all before it are written.
     pub(super) end: u64,
 }
 
+impl Batch {
+    pub(super) fn keep_last_of_each_key(&mut self) {
+        let mut keys = HashSet::new();
+        self.entries.reverse();
+        self.entries.retain(|entry| keys.insert(entry.key.clone()));
+        self.entries.reverse();
+    }
+}
+
 pub(super) struct Entry {
-    key: String,
+    pub(super) key: String,
     pub(super) key_hash: u64,
     pub(super) item: Item,
     pub(super) place: Place,
 }
 
 /// Starts the thread. It ends with the input, or when the receiver is dropped.
-pub(super) fn read(input: Input, options: Options) -> Result<mpsc::Receiver<Event>, Failure> {
-    let (events, receiver) = mpsc::channel(1);
+pub(super) fn read(input: Arc<Input>, options: Options) -> Result<mpsc::Receiver<Event>, Failure> {
+    let (events, receiver) = mpsc::channel(MAX_EVENTS);
     let thread = std::thread::Builder::new().name("import".to_owned());
     let started = thread.spawn(move || {
         let mut packer = Packer {
@@ -113,7 +125,7 @@ impl Sink for Packer {
 
     fn item(&mut self, table: &str, item: Item, place: Place) -> Result<(), String> {
         let bytes = item.json.len();
-        if self.batch.count == MAX_ITEMS
+        if self.batch.entries.len() == MAX_ITEMS
             || self.batch.bytes + bytes > MAX_BYTES
             || self.batch.table != table
         {
@@ -124,10 +136,8 @@ impl Sink for Packer {
         let mut hasher = DefaultHasher::new();
         (table, &key).hash(&mut hasher);
         let batch = &mut self.batch;
-        batch.count += 1;
         batch.bytes += bytes;
         batch.end = place.offset;
-        batch.entries.retain(|earlier| earlier.key != key);
         batch.entries.push(Entry {
             key,
             key_hash: hasher.finish(),
@@ -145,6 +155,10 @@ impl Sink for Packer {
         let (reply, answer) = oneshot::channel();
         self.send(Event::Existing(table.to_owned(), reply))?;
         answer.blocking_recv().map_err(|_| ENDED.to_owned())
+    }
+
+    fn unfinished_scan(&mut self, at: Place) -> Result<(), String> {
+        self.send(Event::UnfinishedScan(at))
     }
 
     fn warn(&mut self, warning: String) {

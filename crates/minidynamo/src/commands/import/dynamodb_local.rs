@@ -5,6 +5,7 @@ use std::path::Path;
 use client::Client;
 use transfer::{Input, Options};
 
+use super::losses::Losses;
 use super::pipeline::Import;
 use crate::failure::Failure;
 
@@ -21,6 +22,7 @@ pub(crate) async fn copy_dynamodb_local(
         ..Options::default()
     };
     let mut import = Import::new(client, false);
+    import.losses = Losses::of_start(&options, &[]);
     // The copy is no change that a consumer or a trigger should see.
     import.enables_streams_last = true;
     import.run(input, options, &|_| {}).await?;

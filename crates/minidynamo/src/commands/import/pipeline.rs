@@ -1,6 +1,7 @@
 //! Writes several batches at once, with the same result as one after the other.
 
 use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
 
 use client::{Client, Reason};
 use futures::StreamExt as _;
@@ -9,7 +10,9 @@ use serde_json::Value;
 use transfer::{Application, Definition, Input, Options, Place, Schema, Secrets, Trigger};
 
 use super::batches::{self, Batch, Event};
+use super::losses::{Losses, Reading};
 use super::seed::progress::Progress;
+use super::write::{Existing, Writer};
 use super::{left_out, local_only, mappings, tables, write};
 use crate::failure::Failure;
 
@@ -20,8 +23,12 @@ const MAX_BYTES: usize = 4 << 20;
 
 /// An import, and how far it has come.
 pub(super) struct Import<'a> {
-    client: &'a Client,
+    pub(super) client: &'a Client,
     is_dry: bool,
+    pub(super) losses: Losses,
+    pub(super) existing: Existing,
+    /// The flags that get the import past the write that has failed.
+    pub(super) remedy: Option<&'static str>,
     /// Whether streams begin after the items, and so don't record them.
     pub(super) enables_streams_last: bool,
     pub(super) tables: BTreeMap<String, Table>,
@@ -35,18 +42,29 @@ pub(super) struct Import<'a> {
     pub(super) warnings: Vec<String>,
     /// The number of lines whose items are all written.
     pub(super) done: u64,
-    /// Whether an input that is checked first, such as a template, has ended the import.
-    pub(super) has_failed_check: bool,
+    /// The check that has ended the import.
+    pub(super) refusal: Option<Refusal>,
     /// `Some` for a seed, which writes only to tables that it has created.
     pub(super) seed: Option<&'a mut Progress>,
     secrets: Secrets,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Refusal {
+    /// An input that is checked before its first write is invalid.
+    Invalid,
+    /// The input would lose items, so `--skip` must not continue the import.
+    Loss,
 }
 
 pub(super) struct Table {
     schema: Schema,
     /// The descriptions in the input. Their global indexes are added at the end.
     definitions: Vec<Value>,
+    /// The items of the input that it has now.
     pub(super) items: usize,
+    /// Those that `--keep-existing` has left out.
+    pub(super) skipped: usize,
 }
 
 /// What the running requests contain.
@@ -89,6 +107,9 @@ impl<'a> Import<'a> {
         Self {
             client,
             is_dry,
+            existing: Existing::Refuse,
+            remedy: None,
+            losses: Losses::of_command(false),
             enables_streams_last: false,
             tables: BTreeMap::new(),
             created: Vec::new(),
@@ -97,7 +118,7 @@ impl<'a> Import<'a> {
             missing: None,
             warnings: Vec::new(),
             done: 0,
-            has_failed_check: false,
+            refusal: None,
             seed: None,
             secrets: Secrets::default(),
         }
@@ -130,7 +151,7 @@ impl<'a> Import<'a> {
         show: &dyn Fn(usize),
     ) -> Result<(), Failure> {
         let wanted = options.table.clone();
-        self.write_items(input, options, show).await?;
+        self.write_without_loss(input, options, show).await?;
         if let Some(name) = wanted {
             self.open(&name).await?;
         }
@@ -150,14 +171,14 @@ impl<'a> Import<'a> {
         Ok(())
     }
 
-    async fn write_items(
+    pub(super) async fn write_items(
         &mut self,
-        input: Input,
+        input: Arc<Input>,
         options: Options,
+        reading: &mut Reading,
         show: &dyn Fn(usize),
     ) -> Result<(), Failure> {
-        let (client, is_dry, skip) = (self.client, self.is_dry, options.skip);
-        self.done = skip;
+        let (client, skip) = (self.client, self.done);
         let mut events = batches::read(input, options)?;
         // In order, so that everything before the first failure is imported.
         let (mut writes, mut running) = (FuturesOrdered::new(), Running::default());
@@ -166,12 +187,7 @@ impl<'a> Import<'a> {
             match next.take_if(|event| running.admits(event)) {
                 Some(Event::Batch(batch)) => {
                     running.add(&batch);
-                    writes.push_back(async move {
-                        if !is_dry {
-                            write::batch(client, &batch).await?;
-                        }
-                        Ok::<_, Failure>(batch)
-                    });
+                    writes.push_back(self.write(batch));
                 }
                 Some(Event::Define(name, definition, at)) => {
                     self.define(name, definition, &at, skip).await?;
@@ -182,10 +198,14 @@ impl<'a> Import<'a> {
                     _ = reply.send(tables::existing(client, &name).await?);
                 }
                 Some(Event::Warning(warning)) => self.warnings.push(warning),
+                Some(Event::UnfinishedScan(at)) => {
+                    let warning = self.check_scan(&at)?;
+                    self.warnings.push(warning);
+                }
                 Some(Event::End(Ok(()))) => return Ok(()),
                 Some(Event::End(Err(error))) => {
                     self.done = self.done.min(error.restart.unwrap_or(u64::MAX));
-                    self.has_failed_check = error.is_checked_first;
+                    self.refusal = error.is_checked_first.then_some(Refusal::Invalid);
                     return Err(Failure::usage(error.message));
                 }
                 None => {}
@@ -193,13 +213,18 @@ impl<'a> Import<'a> {
             tokio::select! {
                 event = events.recv(), if next.is_none() => {
                     next = Some(event.ok_or_else(|| Failure::new("reading has failed"))?);
+                    if let Some(Event::Batch(batch)) = &mut next {
+                        reading.prepare(batch)?;
+                    }
                 }
                 Some(written) = writes.next() => {
-                    let batch: Batch = written?;
+                    let (batch, skipped) =
+                        written.inspect_err(|it| self.remedy = self.existing.remedy(it))?;
                     running.remove(&batch);
                     self.done = self.done.max(batch.end);
                     if let Some(table) = self.tables.get_mut(&batch.table) {
-                        table.items += batch.count;
+                        table.items += batch.entries.len() - skipped;
+                        table.skipped += skipped;
                     }
                     show(self.items());
                 }
@@ -207,8 +232,32 @@ impl<'a> Import<'a> {
         }
     }
 
+    /// Also returns how many items it has skipped. Several of these futures run at once.
+    fn write(
+        &self,
+        batch: Batch,
+    ) -> impl Future<Output = Result<(Batch, usize), Failure>> + use<'a> {
+        let (client, is_dry, existing) = (self.client, self.is_dry, self.existing);
+        let schema = self.tables.get(&batch.table).map(|table| &table.schema);
+        let keys = schema.into_iter().flat_map(|schema| &schema.keys);
+        let keys: Vec<_> = keys.map(|(name, _)| name.clone()).collect();
+        async move {
+            if is_dry || batch.entries.is_empty() {
+                return Ok((batch, 0));
+            }
+            let writer = Writer {
+                client,
+                table: &batch.table,
+                keys: &keys,
+                existing,
+            };
+            let skipped = writer.batch(&batch.entries).await?;
+            Ok((batch, skipped))
+        }
+    }
+
     /// Returns the keys of a table that must exist.
-    async fn open(&mut self, name: &str) -> Result<Schema, Failure> {
+    pub(super) async fn open(&mut self, name: &str) -> Result<Schema, Failure> {
         if let Some(table) = self.tables.get(name) {
             return Ok(table.schema.clone());
         }
@@ -227,13 +276,23 @@ impl<'a> Import<'a> {
             schema: Schema::of(description),
             definitions: Vec::new(),
             items: 0,
+            skipped: 0,
         })
     }
 
-    /// Checks all that templates or a database define, and then creates their missing tables.
-    async fn deploy(&mut self, application: Application, skip: u64) -> Result<(), Failure> {
+    /// Checks all that templates or a database define.
+    pub(super) fn check_application(&mut self, application: &Application) -> Result<(), Failure> {
         self.secrets.extend(application.secrets.clone());
-        check(&application).inspect_err(|_| self.has_failed_check = true)?;
+        let mut tables = application.tables.iter();
+        tables
+            .try_for_each(|(name, definition, at)| check_table(name, definition, at))
+            .and_then(|()| application.triggers.iter().try_for_each(mappings::check))
+            .inspect_err(|_| self.refusal = Some(Refusal::Invalid))
+    }
+
+    /// Creates the missing tables of templates or a database, after their check.
+    async fn deploy(&mut self, application: Application, skip: u64) -> Result<(), Failure> {
+        self.check_application(&application)?;
         self.triggers.extend(application.triggers);
         for (name, mut definition, at) in application.tables {
             let recovery = tables::take_recovery(&mut definition);
@@ -302,6 +361,9 @@ impl<'a> Import<'a> {
                 described
             }
         };
+        let known = self.tables.get(&name).map(|it| it.schema.clone());
+        let schema = known.unwrap_or_else(|| Schema::of(&described));
+        self.check_keys(&name, &schema, &definition, at)?;
         let mut left_out = left_out::settings(&definition.table);
         left_out.retain(|it| is_missing || !local_only::has(&described, it));
         if is_missing
@@ -333,12 +395,9 @@ impl<'a> Import<'a> {
     }
 }
 
-fn check(application: &Application) -> Result<(), Failure> {
-    for (name, definition, at) in &application.tables {
-        tables::check(name, definition).map_err(|error| {
-            let text = format!("{at}: table {name}: {}", error.message);
-            Failure::usage(text.replace(char::is_control, " "))
-        })?;
-    }
-    application.triggers.iter().try_for_each(mappings::check)
+pub(super) fn check_table(name: &str, definition: &Definition, at: &Place) -> Result<(), Failure> {
+    tables::check(name, definition).map_err(|error| {
+        let text = format!("{at}: table {name}: {}", error.message);
+        Failure::usage(text.replace(char::is_control, " "))
+    })
 }

@@ -12,6 +12,7 @@ use coordination::Connect;
 use transfer::{Input, Options};
 
 use self::progress::{Progress, Record};
+use super::losses::Losses;
 use super::pipeline::Import;
 use super::{mappings, tables};
 use crate::failure::Failure;
@@ -109,6 +110,7 @@ async fn import(
     let input = Input::find(paths).map_err(|error| Failure::usage(error.message))?;
     let mut import = Import::new(client, false);
     import.seed = Some(progress);
+    import.losses = Losses::of_start(&options, paths);
     import.run(input, options, &|_| {}).await?;
     for warning in &import.warnings {
         tracing::warn!("--seed: {}", warning.escape_debug());

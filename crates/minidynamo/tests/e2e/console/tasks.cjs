@@ -267,6 +267,10 @@ async function emptiesATableAndImportsItsDownload() {
     if (name.endsWith("csv")) await page.getByLabel("Type of info").selectOption("M");
     await see("The file has 4 items");
     await click("Import");
+    await see(/already has another item with the key .*tea/);
+    assert.deepEqual((await scan()).find((it) => it.id.S === "tea"), product("tea", 1, 1));
+    await page.getByLabel("If the table has another item").selectOption("overwrite");
+    await click("Import");
     await page.locator("dialog").waitFor({ state: "detached" });
     assert.deepEqual(await scan(), items);
   }
@@ -283,19 +287,28 @@ async function importsManyItemsAndStops() {
   await see("minidynamo import shop 'bad file.jsonl'");
   assert.ok(await page.getByRole("button", { name: "Import", exact: true }).isDisabled());
   await choose("odd.csv", "id,price\na,1\nb,n/a");
-  await see("The column price has numbers, but becomes text because of the cell n/a");
+  await see("Choose the type of the column price. The cell n/a is no plain number");
+  assert.ok(await page.getByRole("button", { name: "Import", exact: true }).isDisabled());
+  await choose("twice.json", '{"Items": [{"id": "a", "n": 1}, {"n": 1.0, "id": "a"}, {"id": "a", "n": 2}], "NextToken": "x"}');
+  await see("Repeated keys lose 1 item in all");
+  await see("the scan may have more items");
+  assert.ok(await page.getByRole("button", { name: "Import", exact: true }).isDisabled());
+  await page.getByLabel("Accept this loss").check();
+  assert.ok(await page.getByRole("button", { name: "Import", exact: true }).isEnabled());
   await choose("good.jsonl", lines);
   await see("The file has 1,001 items");
-  const leaveUnprocessed = (route) => route.fulfill({ json: { UnprocessedItems: route.request().postDataJSON().RequestItems } });
-  await page.route("**/BatchWriteItem", leaveUnprocessed);
+  const leaveUnprocessed = (route) => route.fulfill({ json: { Outcomes: route.request().postDataJSON().Items.map((_, at) => (at % 2 ? "UNKNOWN" : "UNPROCESSED")) } });
+  await page.route("**/BatchInsertItem", leaveUnprocessed);
   await click("Import");
   await click("Stop");
   await see("Stopped. Imported at least 0 of 1,001 items");
-  await page.unroute("**/BatchWriteItem");
-  await intercept("BatchWriteItem", leaveUnprocessed, 2);
+  await page.unroute("**/BatchInsertItem");
+  await intercept("BatchInsertItem", leaveUnprocessed, 2);
+  await put(product("n7", 1, 1));
+  await page.getByLabel("If the table has another item").selectOption("keep");
   await click("Import");
-  await see("Imported 1,001 items");
-  assert.equal((await scan()).filter((it) => it.sum?.N === `0.${DIGITS}`).length, 1001);
+  await see("Imported 1,000 items, and skipped 1 item");
+  assert.equal((await scan()).filter((it) => it.sum?.N === `0.${DIGITS}`).length, 1000);
 
   await showChanges(from, "The first 1,000 changed items");
   await see("The period has more changes than a page can hold");
