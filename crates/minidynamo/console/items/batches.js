@@ -1,4 +1,4 @@
-// Puts or deletes many items, without conditions.
+// Puts, inserts or deletes many items.
 
 import { describeTable, dynamodb } from "../api.js";
 import { MOST_ATTEMPTS, backOff, forEach, withRetries } from "../work.js";
@@ -11,9 +11,12 @@ const MOST_CHARACTERS = 1_000_000;
 /** How many batches follow one check that the table is still the same. */
 const BATCHES_IN_A_ROUND = 40;
 
-/** @param {Write[]} writes */
+/**
+ * @template T
+ * @param {T[]} writes
+ */
 function batchesOf(writes) {
-  /** @type {Write[][]} */
+  /** @type {T[][]} */
   const batches = [];
   let room = 0;
   for (const write of writes) {
@@ -39,21 +42,18 @@ async function checkIdentity({ TableName, TableId }, stop) {
 }
 
 /**
- * @param {string} table
- * @param {Write[]} batch
+ * @template T
+ * @param {T[]} batch
  * @param {AbortSignal} stop
- * @param {(writes: number) => void} written
+ * @param {(batch: T[]) => Promise<T[]>} send Returns what must be sent again.
  */
-async function writeBatch(table, batch, stop, written) {
+async function sendBatch(batch, stop, send) {
   let left = batch;
   let idleAttempts = 0;
   while (left.length > 0) {
-    const request = { RequestItems: { [table]: left } };
-    const { UnprocessedItems = {} } = await withRetries(() => dynamodb("BatchWriteItem", request), stop, "OUTCOME_UNKNOWN");
-    const unprocessed = Object.values(UnprocessedItems).flat();
-    written(left.length - unprocessed.length);
-    idleAttempts = unprocessed.length < left.length ? 1 : idleAttempts + 1;
-    left = unprocessed;
+    const sent = left;
+    left = await withRetries(() => send(sent), stop, "OUTCOME_UNKNOWN");
+    idleAttempts = left.length < sent.length ? 1 : idleAttempts + 1;
     if (left.length === 0) return;
     if (idleAttempts === MOST_ATTEMPTS) throw new Error("The cluster leaves some items unprocessed again and again. It may be overloaded, or lack a shard's leader.");
     await backOff(idleAttempts);
@@ -62,16 +62,50 @@ async function writeBatch(table, batch, stop, written) {
 }
 
 /**
- * After an error, more writes may have been applied than `written` has counted.
+ * @template T
+ * @param {import("../api.js").Table} table
+ * @param {T[]} writes
+ * @param {AbortSignal} stop
+ * @param {(batch: T[]) => Promise<T[]>} send Returns what must be sent again.
+ */
+async function sendAll(table, writes, stop, send) {
+  const batches = batchesOf(writes);
+  while (batches.length > 0) {
+    await checkIdentity(table, stop);
+    await forEach(batches.splice(0, BATCHES_IN_A_ROUND), stop, (batch) => sendBatch(batch, stop, send));
+  }
+}
+
+/**
+ * Writes without conditions. After an error, more writes may have been applied than `written` has counted.
  * @param {import("../api.js").Table} table
  * @param {Write[]} writes Their keys differ.
  * @param {AbortSignal} stop
  * @param {(writes: number) => void} written Counts those that the cluster has confirmed.
  */
-export async function writeAll(table, writes, stop, written) {
-  const batches = batchesOf(writes);
-  while (batches.length > 0) {
-    await checkIdentity(table, stop);
-    await forEach(batches.splice(0, BATCHES_IN_A_ROUND), stop, (batch) => writeBatch(table.TableName, batch, stop, written));
-  }
+export function writeAll(table, writes, stop, written) {
+  return sendAll(table, writes, stop, async (batch) => {
+    const { UnprocessedItems = {} } = await dynamodb("BatchWriteItem", { RequestItems: { [table.TableName]: batch } });
+    const unprocessed = Object.values(UnprocessedItems).flat();
+    written(batch.length - unprocessed.length);
+    return unprocessed;
+  });
+}
+
+/**
+ * Like `writeAll`, but it replaces no item.
+ * @param {import("../api.js").Table} table
+ * @param {Item[]} items Their keys differ.
+ * @param {AbortSignal} stop
+ * @param {(items: number) => void} written Counts those that the table has now.
+ * @param {(item: Item) => void} conflict Gets each item whose key the table has with other content. It may throw.
+ */
+export function insertAll(table, items, stop, written, conflict) {
+  return sendAll(table, items, stop, async (batch) => {
+    const { Outcomes } = await dynamodb("BatchInsertItem", { TableName: table.TableName, Items: batch });
+    const having = (/** @type {string[]} */ ...outcomes) => batch.filter((_, at) => outcomes.includes(Outcomes[at]));
+    written(having("INSERTED", "UNCHANGED").length);
+    for (const item of having("CONFLICT")) conflict(item);
+    return having("UNPROCESSED", "UNKNOWN");
+  });
 }

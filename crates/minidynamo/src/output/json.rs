@@ -89,15 +89,17 @@ pub fn item_deleted(table: &str, key: &Value) -> String {
 }
 
 /// A line for a finished import.
-pub fn imported(table: &str, items: usize) -> String {
+pub fn imported(table: &str, items: usize, skipped: usize) -> String {
     #[derive(Serialize)]
     struct Document<'a> {
         table: &'a str,
         imported: usize,
+        skipped: usize,
     }
     render(&Document {
         table,
         imported: items,
+        skipped,
     })
 }
 
@@ -685,7 +687,10 @@ mod tests {
             item_written("t", &key),
             r#"{"table":"t","item":{"id":{"S":"k"}}}"#
         );
-        assert_eq!(imported("t", 7), r#"{"table":"t","imported":7}"#);
+        assert_eq!(
+            imported("t", 7, 1),
+            r#"{"table":"t","imported":7,"skipped":1}"#
+        );
     }
 
     #[test]

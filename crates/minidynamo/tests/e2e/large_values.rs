@@ -28,10 +28,29 @@ async fn the_largest_value_survives_export_and_import_but_put_item_refuses_it() 
     fs::write(&file, &exported).unwrap();
     let mut import = Command::new(binary());
     import.args(["--router", dev.address(), "import", "copy"]);
-    let status = import.stdin(File::open(file).unwrap()).status().await;
+    let status = import.stdin(File::open(&file).unwrap()).status().await;
     assert!(status.unwrap().success());
-    let copied = client.get("copy", key, Consistency::Strong).await;
+    let copied = client.get("copy", key.clone(), Consistency::Strong).await;
     assert_eq!(copied.unwrap().unwrap().value, value);
+
+    let cli = Cli::new(dev.address());
+    let import = ["import", "copy", file.to_str().unwrap()];
+    cli.ok(&import).await;
+    client.put("copy", key.clone(), "newer").await.unwrap();
+    let stored = async || {
+        let found = client.get("copy", key.clone(), Consistency::Strong).await;
+        found.unwrap().unwrap().value
+    };
+    let refused = cli.run(&import).await;
+    refused.assert_failed(4, "--overwrite to replace such items, or --keep-existing");
+    let kept = cli.run(&[&import[..], &["--keep-existing"]].concat()).await;
+    assert!(
+        kept.stderr
+            .contains("0 items into copy, and skipped 1 item")
+    );
+    assert_eq!(stored().await, "newer");
+    cli.ok(&[&import[..], &["--overwrite"]].concat()).await;
+    assert_eq!(stored().await, value);
 
     let mut request: Value = serde_json::from_str(&exported).unwrap();
     request["TableName"] = json!("copy");

@@ -4,75 +4,63 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use client::{Client, Condition, Reason};
+use client::{Client, Condition};
 use model::limits::{MAX_ITEM_BYTES, MAX_PLAIN_ITEM_BYTES, MAX_VALUE_BYTES};
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::commands::call::{Call, Operation};
 use crate::failure::Failure;
 
 /// A value up to this size fits into DynamoDB's limit with any key.
 const ALWAYS_FITS: usize = MAX_ITEM_BYTES - (MAX_PLAIN_ITEM_BYTES - MAX_VALUE_BYTES);
 
-struct Plain {
+/// What a put of gRPC writes.
+pub(super) struct Plain {
     key: Vec<u8>,
     value: Vec<u8>,
     expires: Option<SystemTime>,
 }
 
-/// Writes the item if it is a large plain value. Returns whether it is one.
-pub(super) async fn write_if_large(
-    client: &Client,
-    table: &str,
-    item: &Value,
-) -> Result<bool, Failure> {
-    let Some(Plain {
-        key,
-        value,
-        expires,
-    }) = large_plain_value(item)
-    else {
-        return Ok(false);
-    };
-    // An item of this shape may also belong to a table with other keys. Then it fits.
-    let request = json!({ "TableName": table, "Item": item });
-    match Call::new(client, Operation::PutItem, &request).await {
-        Err(failure) if failure.reason == Reason::InvalidRequest.as_str() => {}
-        written => return written.map(|_| true),
-    }
-    match expires {
-        Some(at) => {
-            client
-                .put_expiring(table, key, value, Condition::Always, at)
-                .await?
+impl Plain {
+    /// `None` unless the item is a large plain value.
+    pub(super) fn if_large(item: &Value) -> Option<Self> {
+        let value = item["value"]["B"].as_str();
+        let value = value.filter(|text| text.len() / 4 * 3 > ALWAYS_FITS)?;
+        let expires = match item.get("expires") {
+            Some(expires) => {
+                let seconds: u64 = expires["N"].as_str()?.parse().ok()?;
+                Some(UNIX_EPOCH.checked_add(Duration::from_secs(seconds))?)
+            }
+            None => None,
+        };
+        if item.as_object()?.len() != 2 + usize::from(expires.is_some()) {
+            return None;
         }
-        None => client.put(table, key, value).await?,
-    };
-    Ok(true)
-}
+        Some(Self {
+            key: STANDARD.decode(item["key"]["B"].as_str()?).ok()?,
+            value: STANDARD.decode(value).ok()?,
+            expires,
+        })
+    }
 
-fn large_plain_value(item: &Value) -> Option<Plain> {
-    let value = item["value"]["B"].as_str();
-    let value = value.filter(|text| text.len() / 4 * 3 > ALWAYS_FITS)?;
-    let expires = match item.get("expires") {
-        Some(expires) => {
-            let seconds: u64 = expires["N"].as_str()?.parse().ok()?;
-            Some(UNIX_EPOCH.checked_add(Duration::from_secs(seconds))?)
-        }
-        None => None,
-    };
-    if item.as_object()?.len() != 2 + usize::from(expires.is_some()) {
-        return None;
+    pub(super) async fn put(
+        self,
+        client: &Client,
+        table: &str,
+        condition: Condition,
+    ) -> Result<(), Failure> {
+        let (key, value) = (self.key, self.value);
+        match self.expires {
+            Some(at) => client.put_expiring(table, key, value, condition, at).await,
+            None => client.put_if(table, key, value, condition).await,
+        }?;
+        Ok(())
     }
-    Some(Plain {
-        key: STANDARD.decode(item["key"]["B"].as_str()?).ok()?,
-        value: STANDARD.decode(value).ok()?,
-        expires,
-    })
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
@@ -93,7 +81,7 @@ mod tests {
             (json!({ "id": key, "value": value }), false),
             (json!({ "key": key, "value": key }), false),
         ] {
-            assert_eq!(large_plain_value(&item).is_some(), is_large);
+            assert_eq!(Plain::if_large(&item).is_some(), is_large);
         }
     }
 }

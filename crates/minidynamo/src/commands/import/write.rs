@@ -3,35 +3,215 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use client::{Client, Reason};
+use bytes::Bytes;
+use client::{Client, Condition, Reason};
+use dynamodb::Exception;
+use dynamodb::insert::{self, Outcome};
 use model::Backoff;
 use model::limits::MAX_ITEM_BYTES;
 use serde::Deserialize;
-use serde_json::Value;
 use serde_json::value::RawValue;
+use serde_json::{Map, Value, json};
 use tokio::time::sleep;
 use transfer::{Item, Place};
 
-use super::batches::Batch;
-use super::large;
+use super::batches::Entry;
+use super::large::Plain;
 use crate::commands::call::{Call, Operation, parse};
 use crate::failure::Failure;
 
 /// Pause before items are sent again that the cluster could not take: initial and maximum.
 const PAUSE: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
 
-/// If the router refuses the batch, this writes the items one by one, to find the line.
-pub(super) async fn batch(client: &Client, batch: &Batch) -> Result<(), Failure> {
-    let items = batch.entries.iter().map(|entry| &entry.item);
-    match put(client, &batch.table, items).await {
-        Err(failure) if failure.reason == Reason::InvalidRequest.as_str() => {}
-        written => return written,
+/// What to do if the table has another item with an item's key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Existing {
+    /// Leave the table's item, and stop.
+    Refuse,
+    /// `--overwrite`
+    Overwrite,
+    /// `--keep-existing`
+    Keep,
+}
+
+impl Existing {
+    /// The flags that get an import past this failure of a write, if there are any.
+    pub(super) fn remedy(self, failure: &Failure) -> Option<&'static str> {
+        if self != Self::Refuse {
+            None
+        } else if failure.is(Reason::ConditionFailed) {
+            Some("add --overwrite to replace such items, or --keep-existing to leave them")
+        } else if forbids_comparison(failure) {
+            Some(
+                "comparing items needs routers of 0.8.0, and the actions BatchWriteItem and \
+                 BatchGetItem; to do without it, add --overwrite or --keep-existing",
+            )
+        } else {
+            None
+        }
     }
-    for entry in &batch.entries {
-        let written = single(client, &batch.table, &entry.item).await;
-        written.map_err(|failure| located(&entry.place, failure))?;
+}
+
+/// Writes to one table.
+pub(super) struct Writer<'a> {
+    pub(super) client: &'a Client,
+    pub(super) table: &'a str,
+    /// The names of the partition key and the sort key.
+    pub(super) keys: &'a [String],
+    pub(super) existing: Existing,
+}
+
+impl Writer<'_> {
+    /// Returns how many items it has skipped for `--keep-existing`.
+    pub(super) async fn batch(&self, entries: &[Entry]) -> Result<usize, Failure> {
+        let skipped = match self.write(entries).await {
+            Err(failure) if failure.is(Reason::InvalidRequest) => self.each(entries).await?,
+            written => written?,
+        };
+        match skipped.first() {
+            Some(entry) if self.existing == Existing::Refuse => Err(self.conflict(entry)),
+            _ => Ok(skipped.len()),
+        }
     }
-    Ok(())
+
+    /// Writes the items of a refused batch one by one, to find the line.
+    async fn each<'e>(&self, entries: &'e [Entry]) -> Result<Vec<&'e Entry>, Failure> {
+        let mut skipped = Vec::new();
+        for entry in entries {
+            let written = self.single(entry).await;
+            skipped.extend(written.map_err(|failure| located(&entry.place, failure))?);
+        }
+        Ok(skipped)
+    }
+
+    async fn single<'e>(&self, entry: &'e Entry) -> Result<Vec<&'e Entry>, Failure> {
+        let written = self.write(std::slice::from_ref(entry)).await;
+        let is_refused = (written.as_ref()).is_err_and(|it| it.is(Reason::InvalidRequest));
+        // Of DynamoDB's protocol, only `BatchInsertItem` takes the largest plain values.
+        let Some(plain) = is_refused.then(|| large_value(&entry.item)).flatten() else {
+            return written;
+        };
+        let condition = match self.existing {
+            Existing::Refuse => return written,
+            Existing::Overwrite => Condition::Always,
+            Existing::Keep => Condition::NotExists,
+        };
+        let is_skipped = has_failed_condition(plain.put(self.client, self.table, condition).await)?;
+        Ok(Vec::from_iter(is_skipped.then_some(entry)))
+    }
+
+    /// Returns the entries that it has skipped, because the table has other items with their keys.
+    async fn write<'e>(&self, entries: &'e [Entry]) -> Result<Vec<&'e Entry>, Failure> {
+        match self.existing {
+            Existing::Refuse => self.insert(entries).await,
+            Existing::Overwrite => self.put(entries).await.map(|()| Vec::new()),
+            Existing::Keep => match self.insert(entries).await {
+                Err(failure) if forbids_comparison(&failure) => self.put_absent(entries).await,
+                inserted => inserted,
+            },
+        }
+    }
+
+    /// Sends items again until each has an outcome. Returns the conflicts, in the order of the input.
+    async fn insert<'e>(&self, entries: &'e [Entry]) -> Result<Vec<&'e Entry>, Failure> {
+        let table = Value::from(self.table);
+        let mut outcomes = vec![Outcome::Unprocessed; entries.len()];
+        let mut backoff = PAUSE;
+        loop {
+            let open: Vec<_> = (0..entries.len())
+                .filter(|&at| is_open(outcomes[at]))
+                .collect();
+            let items: Vec<_> = open.iter().map(|&at| &*entries[at].item.json).collect();
+            let request = format!(r#"{{"TableName":{table},"Items":[{}]}}"#, items.join(","));
+            let response = self.send(Operation::BatchInsertItem, request).await?;
+            for (at, outcome) in open
+                .into_iter()
+                .zip(parse::<insert::Response>(&response)?.outcomes)
+            {
+                outcomes[at] = outcome;
+            }
+            if !outcomes.iter().copied().any(is_open) {
+                let conflicts = entries.iter().zip(outcomes);
+                let conflicts = conflicts.filter(|(_, outcome)| *outcome == Outcome::Conflict);
+                return Ok(conflicts.map(|(entry, _)| entry).collect());
+            }
+            sleep(backoff.take()).await;
+        }
+    }
+
+    /// `--keep-existing` without a comparison. Returns the entries whose keys were taken.
+    async fn put_absent<'e>(&self, entries: &'e [Entry]) -> Result<Vec<&'e Entry>, Failure> {
+        let (table, names) = (Value::from(self.table), json!({ "#k": self.keys.first() }));
+        let mut skipped = Vec::new();
+        for entry in entries {
+            let request = format!(
+                r#"{{"TableName":{table},"Item":{},"ExpressionAttributeNames":{names},
+                "ConditionExpression":"attribute_not_exists(#k)"}}"#,
+                entry.item.json
+            );
+            if has_failed_condition(self.send(Operation::PutItem, request).await)? {
+                skipped.push(entry);
+            }
+        }
+        Ok(skipped)
+    }
+
+    /// Replaces the items. Sends again what the cluster could not take.
+    async fn put(&self, entries: &[Entry]) -> Result<(), Failure> {
+        let table = Value::from(self.table);
+        let mut request = format!(r#"{{"RequestItems":{{{table}:["#);
+        for (index, Entry { item, .. }) in entries.iter().enumerate() {
+            let comma = if index == 0 { "" } else { "," };
+            request.extend([comma, r#"{"PutRequest":{"Item":"#, item.json.as_str(), "}}"]);
+        }
+        request.push_str("]}}");
+        let mut backoff = PAUSE;
+        loop {
+            let response = self.send(Operation::BatchWriteItem, request).await?;
+            match unprocessed(&response)? {
+                Some(rest) => request = format!(r#"{{"RequestItems":{{{table}:{rest}}}}}"#),
+                None => return Ok(()),
+            }
+            sleep(backoff.take()).await;
+        }
+    }
+
+    /// Repeats a request while the cluster can take none of its items.
+    async fn send(&self, operation: Operation, request: String) -> Result<Bytes, Failure> {
+        let request = dynamodb::item_file::with_exponents(request.as_bytes()).unwrap_or(request);
+        let call = Call::new(self.client, operation, &request);
+        let mut backoff = PAUSE;
+        let mut was_unknown = false;
+        loop {
+            match call.send().await {
+                Err(failure) if failure.is(Reason::Overloaded) => {}
+                // A slow shard gets a second timeout.
+                Err(failure)
+                    if failure.is(Reason::OutcomeUnknown)
+                        && call.may_repeat_after(&failure)
+                        && !was_unknown =>
+                {
+                    was_unknown = true;
+                }
+                result => return result,
+            }
+            sleep(backoff.take()).await;
+        }
+    }
+
+    fn conflict(&self, entry: &Entry) -> Failure {
+        // The other attributes stay text, because their tree may be large.
+        let item: BTreeMap<String, &RawValue> =
+            serde_json::from_str(&entry.item.json).unwrap_or_default();
+        let value = |name: &String| serde_json::from_str(item.get(name)?.get()).ok();
+        let key = self.keys.iter();
+        let key: Map<String, Value> = key
+            .filter_map(|it| Some((it.clone(), value(it)?)))
+            .collect();
+        let (table, key) = (self.table, Value::from(key));
+        let message = format!("table {table} already has another item with the key {key}");
+        located(&entry.place, Failure::of(Reason::ConditionFailed, message))
+    }
 }
 
 /// Puts the place in the input before the message.
@@ -40,55 +220,31 @@ pub(super) fn located(place: &Place, mut failure: Failure) -> Failure {
     failure
 }
 
-async fn single(client: &Client, table: &str, item: &Item) -> Result<(), Failure> {
-    // The JSON of a plain value is mostly base64, so its tree is small.
-    if item.size > MAX_ITEM_BYTES
-        && item.json.len() < 2 * item.size
-        && let Ok(tree) = serde_json::from_str(&item.json)
-        && large::write_if_large(client, table, &tree).await?
-    {
-        return Ok(());
-    }
-    put(client, table, std::iter::once(item)).await
+/// Whether an item must be sent again.
+fn is_open(outcome: Outcome) -> bool {
+    matches!(outcome, Outcome::Unprocessed | Outcome::Unknown)
 }
 
-/// Sends again what the cluster could not take.
-async fn put(
-    client: &Client,
-    table: &str,
-    items: impl Iterator<Item = &Item>,
-) -> Result<(), Failure> {
-    let table = Value::from(table);
-    let mut request = format!(r#"{{"RequestItems":{{{table}:["#);
-    for (index, item) in items.enumerate() {
-        let comma = if index == 0 { "" } else { "," };
-        request.extend([comma, r#"{"PutRequest":{"Item":"#, item.json.as_str(), "}}"]);
+/// Whether a router or a policy refuses `BatchInsertItem`. A standby refuses every write.
+fn forbids_comparison(failure: &Failure) -> bool {
+    failure.has_exception(Exception::UnknownOperation.name())
+        || (failure.is(Reason::PermissionDenied) && !failure.details.contains_key("standby"))
+}
+
+fn has_failed_condition<T>(result: Result<T, Failure>) -> Result<bool, Failure> {
+    match result {
+        Ok(_) => Ok(false),
+        Err(failure) if failure.is(Reason::ConditionFailed) => Ok(true),
+        Err(failure) => Err(failure),
     }
-    request.push_str("]}}");
-    request = dynamodb::item_file::with_exponents(request.as_bytes()).unwrap_or(request);
-    let mut backoff = PAUSE;
-    let mut was_unknown = false;
-    loop {
-        let call = Call::new(client, Operation::BatchWriteItem, &request);
-        match call.send().await {
-            Ok(response) => match unprocessed(&response)? {
-                Some(rest) => request = format!(r#"{{"RequestItems":{{{table}:{rest}}}}}"#),
-                None => return Ok(()),
-            },
-            // The cluster could take none of the items.
-            Err(failure) if failure.is(Reason::Overloaded) => {}
-            // A slow shard gets a second timeout.
-            Err(failure)
-                if failure.is(Reason::OutcomeUnknown)
-                    && call.may_repeat_after(&failure)
-                    && !was_unknown =>
-            {
-                was_unknown = true;
-            }
-            Err(failure) => return Err(failure),
-        }
-        sleep(backoff.take()).await;
+}
+
+fn large_value(item: &Item) -> Option<Plain> {
+    // The JSON of a plain value is mostly base64, so its tree is small.
+    if item.size <= MAX_ITEM_BYTES || item.json.len() >= 2 * item.size {
+        return None;
     }
+    Plain::if_large(&serde_json::from_str(&item.json).ok()?)
 }
 
 /// The list of requests that a response returns.
@@ -100,4 +256,38 @@ fn unprocessed(response: &[u8]) -> Result<Option<&RawValue>, Failure> {
     }
     let response: Response<'_> = parse(response)?;
     Ok(response.tables.into_values().next())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_flags_are_named_only_where_they_help() {
+        let refusal = |reason| client::Error::from(api::Error::new(reason, "why")).into();
+        let with_detail = |reason, name: &str, value: &str| Failure {
+            details: BTreeMap::from([(name.to_owned(), value.to_owned())]),
+            ..refusal(reason)
+        };
+        let unknown = Exception::UnknownOperation.name();
+        for (failure, helps) in [
+            (refusal(Reason::ConditionFailed), true),
+            (refusal(Reason::PermissionDenied), true),
+            (
+                with_detail(Reason::InvalidRequest, api::error::EXCEPTION, unknown),
+                true,
+            ),
+            (
+                with_detail(Reason::PermissionDenied, "standby", "people"),
+                false,
+            ),
+            (refusal(Reason::NoQuorum), false),
+        ] {
+            let remedy = Existing::Refuse.remedy(&failure).unwrap_or_default();
+            for flag in ["--overwrite", "--keep-existing"] {
+                assert_eq!(remedy.contains(flag), helps, "{failure:?}");
+            }
+            assert_eq!(Existing::Overwrite.remedy(&failure), None);
+        }
+    }
 }
