@@ -1,96 +1,201 @@
-//! Reads CSV. The first row names the attributes, and an empty cell is an absent attribute.
+//! Reads CSV. The header names the attributes, and an empty cell is an absent attribute.
+//!
+//! The files are read twice. The [`Survey`] chooses the types, and then [`read`] makes the items.
 
 mod guess;
+mod layout;
+mod number;
+mod survey;
+mod watch;
 
-use std::collections::{BTreeSet, VecDeque};
-use std::io::{self, Read};
+use std::collections::BTreeSet;
 
 use csv::{ByteRecord, Reader, ReaderBuilder};
+use encoding_rs::Encoding;
 use items::Kind;
 
-use self::guess::Guesses;
+use self::layout::{Layout, delimiter};
+pub use self::number::Decimal;
+pub use self::survey::{Choices, Survey};
+use self::watch::{Rows, Start};
 use crate::error::{Problem, quoted};
 use crate::input::Receiver;
 use crate::item::{self, Item};
-use crate::scanner::NO_UTF_8;
 use crate::schema::Schema;
 use crate::text::{self, Bytes};
 use crate::{json, shape};
 
 /// The longest row. Each of its cells needs 8 bytes more.
 const MAX_ROW_BYTES: usize = 4 << 20;
-/// How much of the file is searched for the delimiter.
+const MAX_COLUMNS: usize = 65_536;
+/// How much of the file is searched for the delimiter and the header.
 const HEADER_BYTES: u64 = 64 << 10;
 const MISQUOTED: &str = "text follows a closing quote: quote the whole cell, and double its quotes";
 const PADDED: &str = "a blank follows each delimiter, and stays in the strings";
+const NO_UTF_8: &str =
+    "the text is not UTF-8: add --encoding with the file's encoding, such as windows-1252";
+/// The words of spreadsheets in English, German, French and Spanish.
+const TRUE: [&str; 4] = ["true", "wahr", "vrai", "verdadero"];
+const FALSE: [&str; 4] = ["false", "falsch", "faux", "falso"];
+
+/// How to read CSV.
+#[derive(Debug, Clone, Default)]
+pub struct Csv {
+    /// The types that the user has named.
+    pub types: Vec<(String, Kind)>,
+    /// Whether each column without a named type has strings.
+    pub is_all_text: bool,
+    /// The decimal mark that the user has named.
+    pub decimal: Option<Decimal>,
+    /// The encoding of files without a byte order mark, if it is not UTF-8.
+    pub encoding: Option<&'static Encoding>,
+    /// The result of the first pass. A column that it lacks has strings, unless its type is named.
+    pub choices: Choices,
+}
 
 struct Column {
     name: String,
+    /// The type that the user, the heading or the table has named.
+    named: Option<Kind>,
+    has_typed_heading: bool,
     kind: Kind,
-    /// Whether the user, the heading or the table has named its type. Otherwise it has strings.
-    has_type: bool,
+    mark: Decimal,
+}
+
+/// A file, at one of its rows.
+struct File<'a> {
+    reader: Reader<Rows<'a>>,
+    layout: Layout,
+    columns: Vec<Column>,
+    has_quoted_headings: bool,
+    /// Whether a blank follows each delimiter of the header. It then belongs to the delimiter.
+    is_padded: bool,
+    /// Whether it has the form that the console's Download gives it.
+    is_download: bool,
+    row: ByteRecord,
+    start: Start,
+}
+
+impl<'a> File<'a> {
+    /// Reads up to the header, which is then the present row.
+    fn open(bytes: Bytes<'a>, csv: &Csv, schema: &Schema) -> Result<Self, Problem> {
+        let unreadable = |error: std::io::Error| Problem::unreadable(1, &error);
+        let bytes = text::unzip(bytes).map_err(unreadable)?;
+        let (raw, bytes) = text::peek(bytes, 64).map_err(unreadable)?;
+        if let Some(reason) = shape::binary(&raw) {
+            return Err(Problem::at(1, reason));
+        }
+        let text = text::decode_from(bytes, csv.encoding).map_err(unreadable)?;
+        let mut start = Vec::new();
+        let text = text::peek_into(text, HEADER_BYTES, &mut start).map_err(|error| {
+            let line = start.split(|byte| *byte == b'\n').count();
+            Problem::unreadable(line as u64, &error)
+        })?;
+        let layout = Layout::of(&start, schema);
+        let rows_above = usize::from(layout.has_hint) + layout.title_rows;
+        let mut builder = ReaderBuilder::new();
+        builder.delimiter(layout.delimiter).has_headers(false);
+        let rows = Rows::new(text, layout.delimiter);
+        let mut file = Self {
+            reader: builder.flexible(true).from_reader(rows),
+            layout,
+            columns: Vec::new(),
+            has_quoted_headings: false,
+            is_padded: false,
+            is_download: false,
+            row: ByteRecord::new(),
+            start: Start::default(),
+        };
+        for _ in 0..rows_above {
+            file.next_row()?;
+        }
+        if let Some(line) = file.next_row()? {
+            file.columns = columns(&file.row, csv, schema).map_err(|it| Problem::at(line, it))?;
+            file.has_quoted_headings = (0..file.row.len()).all(|it| file.start.is_quoted(it));
+            let has_blank = |it| file.row[it].starts_with(b" ") && !file.start.is_quoted(it);
+            file.is_padded = (1..file.row.len()).all(has_blank);
+            file.is_download = file.has_quoted_headings
+                && raw.starts_with(texts::BOM)
+                && file.layout.delimiter == b','
+                && start.windows(3).any(|it| it == b"\"\r\n");
+        }
+        Ok(file)
+    }
+
+    /// Goes to the next row that has any text, and returns its line.
+    fn next_row(&mut self) -> Result<Option<u64>, Problem> {
+        loop {
+            let result = self.reader.read_byte_record(&mut self.row);
+            self.start = self.reader.get_mut().take_start();
+            let line = self.start.line;
+            if !result.map_err(|error| Problem::unreadable(line, &error))? {
+                return Ok(None);
+            }
+            if !self.row.as_slice().trim_ascii().is_empty() {
+                return Ok(Some(line));
+            }
+        }
+    }
+
+    /// The cells of the present row, one for each column.
+    fn cells(&self) -> Result<Vec<&str>, String> {
+        let (row, columns) = (&self.row, &self.columns);
+        if self.start.is_misquoted {
+            return Err(MISQUOTED.to_owned());
+        }
+        if row.len() != columns.len() {
+            let (cells, columns) = (row.len(), columns.len());
+            return Err(format!(
+                "the row has {cells} cells, but the first has {columns}"
+            ));
+        }
+        let is_name = |(cell, Column { name, .. }): (&[u8], &Column)| {
+            let cell = str::from_utf8(cell).unwrap_or_default();
+            let cell = cell.trim_matches(['\u{feff}', '"', ' ']);
+            cell == name || with_type(cell).is_some_and(|it| it.0 == name)
+        };
+        if columns.len() > 1 && row.iter().zip(columns).all(is_name) {
+            return Err("the row repeats the names of the columns: remove it".to_owned());
+        }
+        let mut cells = Vec::new();
+        for (position, cell) in row.iter().enumerate() {
+            let mut cell = str::from_utf8(cell).map_err(|_| NO_UTF_8)?;
+            if self.is_padded && position > 0 && !self.start.is_quoted(position) {
+                cell = cell.strip_prefix(' ').unwrap_or(cell);
+                if cell.starts_with('"') {
+                    return Err("a blank stands before an opening quote: remove it".to_owned());
+                }
+            }
+            cells.push(cell);
+        }
+        Ok(cells)
+    }
+
+    /// The number of lines so far.
+    fn lines(&self) -> u64 {
+        self.reader.get_ref().lines()
+    }
 }
 
 /// Returns the number of lines.
-pub(crate) fn read(
-    text: Bytes<'_>,
-    types: &[(String, Kind)],
-    to: &mut Receiver<'_>,
-) -> Result<u64, Problem> {
-    let mut start = Vec::new();
-    let text = text::peek_into(text, HEADER_BYTES, &mut start).map_err(|error| {
-        let line = start.split(|byte| *byte == b'\n').count();
-        Problem::unreadable(line as u64, &error)
-    })?;
-    if let Some(reason) = shape::binary(&start) {
-        return Err(Problem::at(1, reason));
-    }
-    let rows = Rows {
-        text,
-        delimiter: delimiter(&start),
-        state: State::BetweenRows,
-        previous: b'\n',
-        line: 1,
-        row_bytes: 0,
-        starts: VecDeque::new(),
-        misquoted: BTreeSet::new(),
-    };
-    let mut builder = ReaderBuilder::new();
-    builder.delimiter(rows.delimiter);
-    let mut reader = builder.has_headers(false).flexible(true).from_reader(rows);
-    let mut row = ByteRecord::new();
-    // Excel reads a first line like `sep=;`.
-    if start.starts_with(b"sep=") {
-        next(&mut reader, &mut row)?;
-    }
-    let Some(line) = next(&mut reader, &mut row)? else {
-        return Ok(reader.get_ref().line - 1);
-    };
-    let Some(schema) = to.schema(line)? else {
+pub(crate) fn read(bytes: Bytes<'_>, csv: &Csv, to: &mut Receiver<'_>) -> Result<u64, Problem> {
+    let Some(schema) = to.schema(1)? else {
         return Ok(0);
     };
-    let columns = columns(&row, types, &schema).map_err(|text| Problem::at(line, text))?;
-    let has_padded_headings = row.iter().skip(1).any(|it| it.starts_with(b" "));
-    let mut guesses = Guesses::new(&columns);
-    while let Some(line) = next(&mut reader, &mut row)? {
-        guesses.add(&row);
-        let is_misquoted = reader.get_mut().misquoted.remove(&line);
-        if !to.skips(line) {
-            if is_misquoted {
-                return Err(Problem::at(line, MISQUOTED));
-            }
-            if is_padded(&row, &columns, has_padded_headings) {
-                to.warn_once(line, PADDED);
-            }
-            let item = item_of(&row, &columns).map_err(|text| Problem::at(line, text))?;
-            to.item(line, &item)?;
+    let mut file = File::open(bytes, csv, &schema)?;
+    let has_padded_headings = file.row.iter().skip(1).any(|it| it.starts_with(b" "));
+    while let Some(line) = file.next_row()? {
+        if to.skips(line) {
+            continue;
         }
+        let item = file.cells().and_then(|it| item_of(&it, &file.columns));
+        let item = item.map_err(|text| Problem::at(line, text))?;
+        if !file.is_padded && is_padded(&file.row, &file.columns, has_padded_headings) {
+            to.warn_once(line, PADDED);
+        }
+        to.item(line, &item)?;
     }
-    for warning in guesses.warnings(&columns, types) {
-        to.sink.warn(format!("{}: {warning}", to.place(line).file));
-    }
-    let rows = reader.get_ref();
-    Ok(rows.line - u64::from(rows.state == State::BetweenRows))
+    Ok(file.lines())
 }
 
 /// Whether a file that begins like this is probably CSV.
@@ -119,47 +224,9 @@ pub(crate) fn is_likely(file: &str, start: &[u8]) -> bool {
     has_headings && reader.byte_records().next().is_none_or(|it| it.is_ok())
 }
 
-/// Reads the next row that has any text, and returns its line.
-fn next(reader: &mut Reader<Rows<'_>>, row: &mut ByteRecord) -> Result<Option<u64>, Problem> {
-    loop {
-        let result = reader.read_byte_record(row);
-        let rows = reader.get_mut();
-        let line = rows.starts.pop_front().unwrap_or(rows.line);
-        if !result.map_err(|error| Problem::unreadable(line, &error))? {
-            return Ok(None);
-        }
-        if !row.as_slice().trim_ascii().is_empty() {
-            return Ok(Some(line));
-        }
-    }
-}
-
-/// The most frequent delimiter outside of quotes in the first line.
-fn delimiter(start: &[u8]) -> u8 {
-    let mut counts = [(b'\t', 0), (b';', 0), (b',', 0)];
-    let mut is_quoted = false;
-    for byte in start.iter().skip_while(|byte| b"\r\n".contains(byte)) {
-        match byte {
-            b'"' => is_quoted = !is_quoted,
-            _ if is_quoted => {}
-            b'\r' | b'\n' => break,
-            _ => {
-                for (delimiter, count) in &mut counts {
-                    *count += usize::from(*delimiter == *byte);
-                }
-            }
-        }
-    }
-    let most = counts.into_iter().max_by_key(|(_, count)| *count);
-    most.map_or(b',', |(delimiter, _)| delimiter)
-}
-
-fn columns(
-    header: &ByteRecord,
-    types: &[(String, Kind)],
-    schema: &Schema,
-) -> Result<Vec<Column>, String> {
-    if header.len() > 65_536 {
+fn columns(header: &ByteRecord, csv: &Csv, schema: &Schema) -> Result<Vec<Column>, String> {
+    let types = &csv.types[..];
+    if header.len() > MAX_COLUMNS {
         return Err("there are more than 65,536 columns".to_owned());
     }
     let (mut columns, mut names) = (Vec::new(), BTreeSet::new());
@@ -179,11 +246,15 @@ fn columns(
         }
         let given = types.iter().find(|it| it.0 == name).map(|it| it.1);
         let given = given.or(declared.map(|it| it.1));
-        let kind = given.or_else(|| schema.type_of(name));
+        let known = given.or_else(|| schema.type_of(name));
+        let known = known.or(csv.is_all_text.then_some(Kind::S));
+        let chosen = csv.choices.kinds.get(name).copied();
         columns.push(Column {
             name: name.to_owned(),
-            kind: kind.unwrap_or(Kind::S),
-            has_type: kind.is_some(),
+            named: known,
+            has_typed_heading: declared.is_some(),
+            kind: known.or(chosen).unwrap_or(Kind::S),
+            mark: csv.choices.marks.get(name).copied().unwrap_or_default(),
         });
     }
     for (needed, by) in [(&schema.keys[..], "the table's key"), (types, "--types")] {
@@ -228,32 +299,34 @@ fn is_padded(row: &ByteRecord, columns: &[Column], has_padded_headings: bool) ->
 }
 
 /// The row in DynamoDB's JSON.
-fn item_of(row: &ByteRecord, columns: &[Column]) -> Result<String, String> {
-    if row.len() != columns.len() {
-        let (cells, columns) = (row.len(), columns.len());
-        return Err(format!(
-            "the row has {cells} cells, but the first has {columns}"
-        ));
-    }
-    let is_name = |(cell, Column { name, .. }): (&[u8], &Column)| {
-        let cell = str::from_utf8(cell).unwrap_or_default();
-        let cell = cell.trim_matches(['\u{feff}', '"', ' ']);
-        cell == name || with_type(cell).is_some_and(|it| it.0 == name)
-    };
-    if columns.len() > 1 && row.iter().zip(columns).all(is_name) {
-        return Err("the row repeats the names of the columns: remove it".to_owned());
-    }
+fn item_of(cells: &[&str], columns: &[Column]) -> Result<String, String> {
     let mut attributes = Vec::new();
-    for (cell, Column { name, kind, .. }) in row.iter().zip(columns) {
-        let cell = str::from_utf8(cell).map_err(|_| NO_UTF_8)?;
+    for (
+        &cell,
+        Column {
+            name, kind, mark, ..
+        },
+    ) in cells.iter().zip(columns)
+    {
         let cell = if *kind == Kind::S { cell } else { cell.trim() };
         if !cell.is_empty() {
-            let value = value_of(cell, *kind);
+            let number = (*kind == Kind::N).then(|| mark.read(cell)).flatten();
+            let value = value_of(number.as_deref().unwrap_or(cell), *kind);
             let value = value.map_err(|text| format!("column {}: {text}", quoted(name)))?;
             attributes.push(format!("{}:{value}", json::quote(name)));
         }
     }
     Ok(format!("{{{}}}", attributes.join(",")))
+}
+
+fn boolean(cell: &str) -> Option<bool> {
+    let is_in = |words: [&str; 4]| words.iter().any(|it| cell.eq_ignore_ascii_case(it));
+    (is_in(TRUE) || is_in(FALSE)).then(|| is_in(TRUE))
+}
+
+/// The beginning of a cell or a name, for a message of one line.
+fn shown(text: &str) -> String {
+    quoted(text).replace(char::is_control, " ")
 }
 
 /// Lists, maps and sets are JSON, with or without types inside.
@@ -269,7 +342,7 @@ fn value_of(cell: &str, kind: Kind) -> Result<String, String> {
     };
     let content = match kind {
         Kind::S | Kind::N | Kind::B => json::quote(cell),
-        Kind::Bool if is("true") || is("false") => cell.to_ascii_lowercase(),
+        Kind::Bool if let Some(value) = boolean(cell) => value.to_string(),
         Kind::Null if is("null") || is("true") => "true".to_owned(),
         Kind::L if is_json('[') => {
             if !json::elements(cell).all(|it| item::typed(it).is_some()) {
@@ -300,62 +373,4 @@ fn value_of(cell: &str, kind: Kind) -> Result<String, String> {
         _ => return Err(format!("{} is no {}", quoted(cell), kind.name())),
     };
     Ok(format!("{{\"{}\":{content}}}", kind.name()))
-}
-
-/// Watches the text on its way to the parser. The parser has no limit for a row, accepts a quote
-/// that is never closed or closed within a cell, and does not tell in which line a row begins.
-struct Rows<'a> {
-    text: Bytes<'a>,
-    delimiter: u8,
-    state: State,
-    previous: u8,
-    line: u64,
-    row_bytes: usize,
-    /// The lines of the rows that the parser has not yet returned.
-    starts: VecDeque<u64>,
-    /// The lines of the rows that have text after a closing quote.
-    misquoted: BTreeSet<u64>,
-}
-
-#[derive(Clone, Copy, PartialEq)]
-enum State {
-    BetweenRows,
-    /// At the beginning of a cell or after a closing quote, where a quote opens.
-    MayQuote,
-    Unquoted,
-    Quoted,
-}
-
-impl Read for Rows<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.text.read(buffer)?;
-        if count == 0 && self.state == State::Quoted {
-            return Err(io::Error::other("a quote is never closed"));
-        }
-        if self.row_bytes > MAX_ROW_BYTES {
-            return Err(io::Error::other("the row is longer than 4 MiB"));
-        }
-        for &byte in &buffer[..count] {
-            let is_newline = matches!(byte, b'\r' | b'\n');
-            if self.state == State::BetweenRows {
-                self.row_bytes = 0;
-                self.starts.extend((!is_newline).then_some(self.line));
-            }
-            let is_closed = self.state == State::MayQuote && self.previous == b'"';
-            if is_closed && !is_newline && byte != b'"' && byte != self.delimiter {
-                self.misquoted.extend(self.starts.back().copied());
-            }
-            self.state = match (self.state, byte) {
-                (State::Quoted, b'"') => State::MayQuote,
-                (State::Quoted, _) | (State::BetweenRows | State::MayQuote, b'"') => State::Quoted,
-                _ if is_newline => State::BetweenRows,
-                _ if byte == self.delimiter => State::MayQuote,
-                _ => State::Unquoted,
-            };
-            self.line += u64::from(is_newline && (self.previous, byte) != (b'\r', b'\n'));
-            self.row_bytes += 1;
-            self.previous = byte;
-        }
-        Ok(count)
-    }
 }

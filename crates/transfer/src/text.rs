@@ -1,7 +1,9 @@
 //! Turns the bytes of a file into UTF-8: undoes gzip, and then [decodes](texts::decode) them.
 
-use std::io::{self, Cursor, ErrorKind, Read};
+use std::io::{self, BufReader, Cursor, ErrorKind, Read};
 
+use encoding_rs::Encoding;
+use encoding_rs_rw::DecodingReader;
 use flate2::read::MultiGzDecoder;
 
 /// The first bytes of a gzipped file.
@@ -11,12 +13,28 @@ pub(crate) type Bytes<'a> = Box<dyn Read + 'a>;
 
 /// The text in `bytes`.
 pub(crate) fn decode(bytes: Bytes<'_>) -> io::Result<Bytes<'_>> {
+    texts::decode(unzip(bytes)?)
+}
+
+pub(crate) fn unzip(bytes: Bytes<'_>) -> io::Result<Bytes<'_>> {
     let (start, bytes) = peek(bytes, 2)?;
     if start == GZIP {
-        texts::decode(Gzip::new(bytes))
+        Ok(Box::new(Gzip::new(bytes)))
     } else {
-        texts::decode(bytes)
+        Ok(bytes)
     }
+}
+
+/// The text in unzipped bytes. A byte order mark comes before the encoding that the user has named.
+pub(crate) fn decode_from<'a>(
+    bytes: Bytes<'a>,
+    encoding: Option<&'static Encoding>,
+) -> io::Result<Bytes<'a>> {
+    let Some(encoding) = encoding else {
+        return texts::decode(bytes);
+    };
+    let text = DecodingReader::new(BufReader::new(bytes), encoding.new_decoder());
+    Ok(Box::new(text))
 }
 
 /// The first bytes, and a reader that still has them.

@@ -1,24 +1,21 @@
 // Finds the items in a file of CSV. Its first row names the attributes, and an empty cell is an absent attribute.
 
-import { TYPES, fromText } from "../items/values.js";
+import { TYPES, attribute, fromText, typeOf } from "../items/values.js";
+import { guessType } from "./guess.js";
 
 /** @typedef {{text: string, isQuoted: boolean}} Cell */
 /** @typedef {{line: number, cells: Cell[]}} Row */
 /**
  * @typedef {object} Column
  * @property {string} name
- * @property {string} type
+ * @property {string} type Empty until the user has chosen it, if there is a doubt.
  * @property {boolean} isFixed A key has this type. The user may change that of other columns.
- * @property {string} [oddCell] The cell that has made text of a column with numbers.
+ * @property {string} [doubt] Why no type is proposed.
  */
 
 const DELIMITERS = [",", ";", "\t"];
 /** The dialog has a field for each. */
 const MOST_COLUMNS = 200;
-/** The cluster returns such a number exactly as it is written. So 007 and 1.10 stay text. */
-const PLAIN_NUMBER = /^-?(0|[1-9]\d*)(\.\d*[1-9])?$/;
-/** Also what people and spreadsheets write, such as $1,200.50. */
-const LIKE_A_NUMBER = /^[^\p{L}\p{N}]*\p{Nd}[\p{Nd}\s.,]*(e[+-]?\d+)?[^\p{L}\p{N}]*$/iu;
 const TYPED_HEADING = new RegExp(`^(.+) \\((${Object.keys(TYPES).join("|")})\\)$`, "s");
 
 /**
@@ -62,14 +59,14 @@ function headingsOf(text, delimiter) {
 }
 
 /**
- * Download puts all values but numbers in quotes.
- * @param {Cell[]} cells Those of a column that are not empty.
+ * The types of an attribute in these items. NULL goes with any type.
+ * @param {import("../items/values.js").Item[]} items
+ * @param {string} name
  */
-function guessType(cells) {
-  const odd = cells.find((it) => it.isQuoted || !PLAIN_NUMBER.test(it.text));
-  if (!odd) return { type: cells.length > 0 ? "N" : "S" };
-  const hasNumbers = cells.some((it) => it.text.length < 200 && LIKE_A_NUMBER.test(it.text));
-  return { type: "S", oddCell: hasNumbers ? (odd.isQuoted ? `"${odd.text}"` : odd.text) : undefined };
+function typesIn(items, name) {
+  const types = new Set(items.flatMap((item) => attribute(item, name) ?? []).map(typeOf));
+  types.delete("NULL");
+  return [...types];
 }
 
 /**
@@ -88,9 +85,10 @@ function itemOf({ cells }, columns) {
  * @param {string} text
  * @param {string[]} keys The names of the table's key attributes.
  * @param {Map<string, string>} keyTypes Those of the keys of the table and its indexes.
+ * @param {import("../items/values.js").Item[] | undefined} sample Some of the table's items, if the user may read them.
  * @returns {import("./file.js").Content}
  */
-export function readCsv(text, keys, keyTypes) {
+export function readCsv(text, keys, keyTypes, sample) {
   const fitting = DELIMITERS.map((delimiter) => ({ delimiter, headings: headingsOf(text, delimiter) }));
   const { delimiter, headings } = fitting.find((it) => keys.every((key) => it.headings.some(({ name }) => name === key))) ?? {};
   if (!delimiter || !headings) {
@@ -100,11 +98,12 @@ export function readCsv(text, keys, keyTypes) {
   if (headings.length > MOST_COLUMNS) throw new Error(`The console reads at most ${MOST_COLUMNS} columns.`);
   const twice = headings.find(({ name }, position) => name !== "" && headings.findIndex((it) => it.name === name) < position);
   if (twice) throw new Error(`Two columns have the name "${twice.name}". Rename or remove one.`);
-  const [, ...rows] = rowsOf(text, delimiter);
+  const [header, ...rows] = rowsOf(text, delimiter);
+  const quotesText = header.cells.every((it) => it.isQuoted) && rows.some((row) => row.cells.some((it) => it.text !== "" && !it.isQuoted));
   const columns = headings.map(({ name, type }, position) => {
-    const given = keyTypes.get(name) ?? type;
+    const given = name === "" ? "S" : (keyTypes.get(name) ?? type);
     const cells = rows.map((row) => row.cells[position]).filter((it) => it?.text);
-    return { name, isFixed: keyTypes.has(name), ...(given ? { type: given } : guessType(cells)) };
+    return { name, isFixed: keyTypes.has(name), ...(given ? { type: given } : guessType(cells, quotesText, sample && typesIn(sample, name))) };
   });
   const hasApostrophes = rows.some((row) => row.cells.some((it) => /^'\s*[=+\-@]/.test(it.text)));
   return {

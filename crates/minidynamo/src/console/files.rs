@@ -32,6 +32,7 @@ const FILES: &[(&str, &str)] = embed![
     "import/csv.js",
     "import/dialog.js",
     "import/file.js",
+    "import/guess.js",
     "import/json.js",
     "index.html",
     "items/batches.js",
