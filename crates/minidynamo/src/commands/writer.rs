@@ -22,7 +22,7 @@ pub(super) mod files;
 mod held_back;
 mod fold;
 mod input;
-mod irreversible;
+pub(super) mod irreversible;
 pub(super) mod journal;
 mod listed;
 mod line_counts;

@@ -10,6 +10,7 @@ use crate::commands::writer::change::Change;
 use crate::commands::writer::journal::{Journal, LineId};
 use crate::commands::writer::next::NextCommand;
 use crate::commands::writer::plan::Plan;
+use crate::commands::writer::progress::Progress;
 use crate::commands::writer::{Direction, Options, Verb};
 use crate::failure::Failure;
 use crate::output::units::count;
@@ -43,10 +44,11 @@ pub(super) enum Extent {
     Unknown,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fate {
     Written,
-    /// It was written, but its old value is back. So it belongs into both files.
+    /// It was written, but its old value is back, or `undo` has run on it. That may have been on a
+    /// copy of the cluster. So it belongs into both files.
     Doubted,
     Uncertain,
     NotWritten,
@@ -60,15 +62,21 @@ impl Fate {
         extent: Extent,
     ) -> Result<Self, Failure> {
         let progress = journal.get(LineId::of(table_id, change))?;
-        // `undo --attribute` may have taken back only a part of the line.
+        Ok(Self::after(&progress, extent))
+    }
+
+    fn after(progress: &Progress, extent: Extent) -> Self {
+        if progress.has_finished_part(Direction::Backward) {
+            return Self::Doubted;
+        }
         let is_written = progress.has_finished_part(Direction::Forward);
-        Ok(match (is_written, progress.begun.is_some()) {
+        match (is_written, progress.begun.is_some()) {
             (true, true) => Self::Doubted,
             (true, false) => Self::Written,
             (false, true) => Self::Uncertain,
             (false, false) if extent == Extent::Unknown => Self::Uncertain,
             (false, false) => Self::NotWritten,
-        })
+        }
     }
 
     fn is_for_undo(self) -> bool {
@@ -187,5 +195,28 @@ impl Saved {
             conflicts_file: self.conflicts.clone(),
             dropped_lines: Some(self.dropped_lines),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_that_undo_has_taken_is_in_both_files_and_is_never_retried() {
+        let [back, forth] = [Direction::Backward, Direction::Forward].map(|it| it as u8);
+        let mut progress = Progress::default();
+        for (marks, fate) in [
+            (vec![], Fate::NotWritten),
+            (vec![forth, forth], Fate::Written),
+            (vec![forth, back], Fate::Doubted),
+            (vec![back, back], Fate::Doubted),
+        ] {
+            progress.marks = marks;
+            for extent in [Extent::All, Extent::Begun] {
+                assert_eq!(Fate::after(&progress, extent), fate, "{progress:?}");
+            }
+        }
+        assert!(Fate::Doubted.is_for_undo() && Fate::Doubted.is_left(Extent::Begun));
     }
 }

@@ -11,6 +11,7 @@ use super::saved::{Folder, Record};
 use super::{Args, ended, parse, read};
 use crate::commands::Context;
 use crate::commands::changes::interruption;
+use crate::commands::writer::irreversible::Irreversible;
 use crate::commands::writer::journal::Journal;
 use crate::commands::writer::new_file::NewFile;
 use crate::commands::writer::next::NextCommand;
@@ -117,7 +118,8 @@ impl<'a> Run<'a> {
             )));
         }
         let preview = Preview::new(Verb::Bulk, &self.target);
-        let plan = Plan::open(folder.lines()?, &self.target.schema, preview)?;
+        let mut plan = Plan::open(folder.lines()?, &self.target.schema, preview)?;
+        plan.preview.irreversible = Irreversible::left_in(&plan, &self.target, &self.journal)?;
         self.refuse_irreversible(&plan, &format!("end the plan with {abandon}"))?;
         let hint = match self.args.statement {
             Some(_) => ": --again makes a new one",

@@ -43,7 +43,7 @@ pub(super) enum End {
     Written,
     DoneAlready,
     FinishedEarlier,
-    /// An earlier run has finished it, but its item is as before that run.
+    /// An earlier run has finished it, but its item is as before that run, or refutes a guess.
     HeldBack,
     Conflict,
     /// `undo` would create the item, and TTL would delete it at once.
@@ -64,6 +64,8 @@ pub(super) struct Call {
     pub(super) text: String,
     /// The line with the paths that earlier runs have finished, if there are any.
     pub(super) finished: Option<Change>,
+    /// The journal can't tell whether those runs have finished these very paths.
+    pub(super) is_guessed: bool,
     /// A write in the other direction that may still be applied.
     pub(super) opposing: Option<Attempt>,
     pub(super) course: Course,

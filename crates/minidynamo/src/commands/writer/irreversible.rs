@@ -2,8 +2,13 @@
 
 use model::Index;
 
+use super::Direction;
 use super::change::Change;
+use super::journal::{Journal, LineId};
+use super::plan::Plan;
+use super::target::Target;
 use crate::commands::left_out;
+use crate::failure::Failure;
 use crate::output::units::count;
 
 #[derive(Debug)]
@@ -21,6 +26,26 @@ impl Irreversible {
             lines: 0,
             example: None,
         }
+    }
+
+    /// Counts only the lines that a plan may still write when it goes on.
+    pub(in crate::commands) fn left_in(
+        plan: &Plan,
+        target: &Target,
+        journal: &Journal,
+    ) -> Result<Self, Failure> {
+        let mut left = Self::new(target.indexes.clone());
+        if plan.preview.irreversible.lines == 0 {
+            return Ok(left);
+        }
+        for line in plan.lines()? {
+            let change = line?.change;
+            let progress = journal.get(LineId::of(&target.id, &change))?;
+            if !progress.is_finished(Direction::Forward) {
+                left.add(&change);
+            }
+        }
+        Ok(left)
     }
 
     pub(super) fn add(&mut self, change: &Change) {

@@ -1,12 +1,11 @@
 //! A file of lines for the user, such as the conflicts.
 //!
-//! It is created with its first line, for its owner only. It never replaces a file, which could be
-//! the input, but adds a number to its name. At its end, each line gets the number of all lines, so
-//! that a command notices a copy that was cut off.
+//! It appears only when it is whole, for its owner only. It never replaces a file, which could be the
+//! input, but adds a number to its name. Each line has the number of all lines, so that a command
+//! notices a copy that was cut off.
 
 use std::fs::File;
-use std::io::{self, BufRead as _, BufReader, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::io::{self, BufRead as _, BufReader, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
@@ -24,6 +23,7 @@ pub(in crate::commands) struct NewFile {
     path: Option<PathBuf>,
     /// The flag that names the file.
     flag: &'static str,
+    /// The lines so far. It has no name, so a run that stops early leaves nothing.
     file: Option<File>,
     lines: u64,
 }
@@ -94,40 +94,41 @@ impl NewFile {
     }
 
     pub(in crate::commands) fn add(&mut self, line: &str) -> Result<(), Failure> {
-        let Some(path) = &mut self.path else {
+        let Some(path) = &self.path else {
             return Ok(());
         };
-        let file = match &mut self.file {
+        let failed = |error| unwritable(path, self.flag, &error);
+        let file = match self.file.take() {
             Some(file) => file,
-            None => self
-                .file
-                .insert(create(path).map_err(|error| unwritable(path, self.flag, &error))?),
+            None => tempfile::tempfile_in(folder_of(path)).map_err(failed)?,
         };
         self.lines += 1;
-        let written = file.write_all(format!("{line}\n").as_bytes());
-        written.map_err(|error| unwritable(path, self.flag, &error))
+        let text = format!("{line}\n");
+        let written = self.file.insert(file).write_all(text.as_bytes());
+        written.map_err(failed)
     }
 
     /// Returns the file's path if it has lines.
     pub(in crate::commands) fn finish(self) -> Result<Option<String>, Failure> {
-        let Some(path) = self.path.filter(|_| self.lines > 0) else {
+        let Some((path, file)) = self.path.zip(self.file) else {
             return Ok(None);
         };
-        add_count(&path, self.lines).map_err(|error| unwritable(&path, self.flag, &error))?;
-        Ok(Some(path.display().to_string()))
+        let published = counted(file, self.lines, &path).and_then(|it| publish(it, &path));
+        let published = published.map_err(|error| unwritable(&path, self.flag, &error))?;
+        Ok(Some(published.display().to_string()))
     }
 }
 
-/// Replaces a file with a durable one whose lines name their number.
-fn add_count(path: &Path, lines: u64) -> io::Result<()> {
-    let mut counted = NamedTempFile::new_in(folder_of(path))?;
-    for line in BufReader::new(File::open(path)?).lines() {
+/// A durable copy beside `path`, whose lines name their number.
+fn counted(mut file: File, lines: u64, path: &Path) -> io::Result<NamedTempFile> {
+    let mut copy = NamedTempFile::with_prefix_in(".incomplete-", folder_of(path))?;
+    file.rewind()?;
+    for line in BufReader::new(file).lines() {
         let line = with_count(&line?, lines).map_err(|it| io::Error::other(it.message))?;
-        counted.write_all(format!("{line}\n").as_bytes())?;
+        copy.write_all(format!("{line}\n").as_bytes())?;
     }
-    counted.as_file().sync_all()?;
-    counted.persist(path)?;
-    File::open(folder_of(path))?.sync_all()
+    copy.as_file().sync_all()?;
+    Ok(copy)
 }
 
 fn default_name(table: &str, kind: &str) -> String {
@@ -150,15 +151,13 @@ pub(in crate::commands) fn numbered(path: &Path) -> impl Iterator<Item = PathBuf
     })
 }
 
-/// Adds a number to a path that is taken.
-fn create(path: &mut PathBuf) -> io::Result<File> {
-    let mut options = File::options();
-    options.write(true).create_new(true).mode(0o600);
+/// Returns the name that the file has got: `path`, with a number if that is taken.
+fn publish(mut file: NamedTempFile, path: &Path) -> io::Result<PathBuf> {
     for name in numbered(path) {
-        *path = name;
-        match options.open(&*path) {
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-            created => return created,
+        match file.persist_noclobber(&name) {
+            Ok(_) => return File::open(folder_of(path))?.sync_all().map(|()| name),
+            Err(taken) if taken.error.kind() == io::ErrorKind::AlreadyExists => file = taken.file,
+            Err(failed) => return Err(failed.error),
         }
     }
     Err(io::ErrorKind::AlreadyExists.into())

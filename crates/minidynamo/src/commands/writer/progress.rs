@@ -13,13 +13,15 @@ use super::change::Change;
 
 /// An attempt can be repeated until this age, which leaves time before its shard forgets it.
 const REPEATABLE_MILLIS: u64 = REQUEST_WINDOW_MILLIS - 20_000;
+/// A bit of a mark: the run may have finished only other paths, or only some within this part.
+const GUESSED: u8 = 4;
 
 /// The journal's entry for a line.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(in crate::commands) struct Progress {
     /// For each of the line's [parts](Change::parts), the [`Direction`] in which it was
-    /// finished last, or 0. An insert or a delete has one mark.
-    pub(super) marks: Vec<u8>,
+    /// finished last, or 0. It may be [`GUESSED`]. An insert or a delete has one mark.
+    pub(in crate::commands) marks: Vec<u8>,
     /// A write that was begun, and whose outcome is not known. `bulk` also keeps one for a finished
     /// line whose old value is back.
     pub(in crate::commands) begun: Option<Attempt>,
@@ -85,24 +87,29 @@ impl Attempt {
 impl Progress {
     /// Whether any part of the line is finished.
     pub(in crate::commands) fn has_finished_part(&self, direction: Direction) -> bool {
-        self.marks.contains(&(direction as u8))
+        self.marks.iter().any(|it| is_of(*it, direction))
     }
 
-    /// Whether all parts of the line are finished.
-    pub(in crate::commands) fn is_finished(&self, direction: Direction) -> bool {
-        !self.marks.is_empty() && self.marks.iter().all(|it| *it == direction as u8)
+    /// Whether all parts of the line are finished, so that a run in this direction writes nothing.
+    pub(super) fn is_finished(&self, direction: Direction) -> bool {
+        self.has_valid_marks(direction) && are_all_of(&self.marks, direction)
+    }
+
+    /// Whether the line counts as finished only if its item has the wanted values.
+    pub(super) fn is_guessed(&self, direction: Direction) -> bool {
+        self.marks.contains(&(direction as u8 | GUESSED))
     }
 
     /// Whether the marks of this direction count. A write in the other one may have taken them back.
     fn has_valid_marks(&self, direction: Direction) -> bool {
-        self.marks.contains(&(direction as u8))
+        self.has_finished_part(direction)
             && self.begun.is_none_or(|it| it.direction == direction)
             && !mutant!(JournalForgetsFinished)
     }
 
     /// Makes the marks fit the line's parts.
     pub(super) fn fit(&mut self, change: &Change, direction: Direction) {
-        if !self.marks.is_empty() && !self.is_finished(direction) {
+        if !self.marks.is_empty() {
             self.resize(change.parts().len(), direction);
         }
     }
@@ -111,8 +118,9 @@ impl Progress {
     /// stand for any part.
     fn resize(&mut self, parts: usize, direction: Direction) {
         if self.marks.len() != parts.max(1) {
-            let own = self.marks.iter().find(|it| **it == direction as u8);
-            let mark = own.or(self.marks.iter().max()).copied().unwrap_or(0);
+            let own = self.marks.iter().find(|it| is_of(**it, direction));
+            let any = own.or(self.marks.iter().find(|it| **it != 0));
+            let mark = any.map_or(0, |it| it | GUESSED);
             self.marks = vec![mark; parts.max(1)];
         }
     }
@@ -131,7 +139,10 @@ impl Progress {
         let finished = chosen
             .iter()
             .flat_map(|path| within(&parts, path))
-            .filter(|position| self.marks.get(*position) == Some(&(direction as u8)))
+            .filter(|position| {
+                let mark = self.marks.get(*position);
+                mark.is_some_and(|it| is_of(*it, direction))
+            })
             .map(|position| parts[position].clone());
         let is_any = !part.paths.insert(paths::outermost(finished)).is_empty();
         is_any.then_some(part)
@@ -145,8 +156,7 @@ impl Progress {
         if self.is_finished(direction) {
             return false;
         }
-        let is_finished =
-            |marks: &[u8]| !marks.is_empty() && marks.iter().all(|it| *it == direction as u8);
+        let is_finished = |marks: &[u8]| are_all_of(marks, direction);
         let parts = change.parts();
         let Some(chosen) = &mut change.paths else {
             return true;
@@ -187,7 +197,7 @@ impl Progress {
     /// They would count again once the other direction's write is no longer noted.
     fn forget_invalid_marks(&mut self, direction: Direction) {
         if !self.has_valid_marks(direction) {
-            let own = self.marks.iter_mut().filter(|it| **it == direction as u8);
+            let own = self.marks.iter_mut().filter(|it| is_of(**it, direction));
             own.for_each(|it| *it = 0);
         }
     }
@@ -205,23 +215,33 @@ impl Progress {
         self.has_earlier_doubt = false;
         let parts = change.parts();
         self.resize(parts.len(), direction);
-        let Some(chosen) = change.paths.as_ref().filter(|_| !parts.is_empty()) else {
+        let Some(chosen) = &change.paths else {
             self.marks.fill(direction as u8);
             return;
         };
-        // A folded line also has parts in which only its other images differ.
         let open = open_attributes(change, chosen);
+        let guess = direction as u8 | GUESSED;
+        if parts.is_empty() {
+            let is_whole = open.is_empty();
+            self.marks
+                .fill(if is_whole { direction as u8 } else { guess });
+            return;
+        }
+        // A folded line also has parts in which only its other images differ.
         for (mark, part) in self.marks.iter_mut().zip(&parts) {
             if !open.contains(&part.attribute) {
                 *mark = direction as u8;
             }
         }
         for path in chosen {
-            self.marks[within(&parts, path)].fill(direction as u8);
+            for position in within(&parts, path) {
+                let is_whole = paths::contains(path, &parts[position]);
+                self.marks[position] = if is_whole { direction as u8 } else { guess };
+            }
             // A map that the other direction has finished no longer has that direction's value.
             for map in successors(paths::parent(path), paths::parent) {
                 if let Ok(position) = parts.binary_search(&map)
-                    && self.marks[position] != direction as u8
+                    && !is_of(self.marks[position], direction)
                 {
                     self.marks[position] = 0;
                 }
@@ -240,7 +260,7 @@ impl Progress {
     /// `next` is the attempt that this run would make now.
     pub(super) fn course(&self, change: &Change, caution: Caution, next: Attempt) -> Course {
         // A write in the other direction makes it unknown whether an earlier one of ours still stands.
-        let was_finished = self.marks.contains(&(next.direction as u8));
+        let was_finished = self.has_finished_part(next.direction);
         let is_relevant = |it: &Attempt| it.direction == next.direction || was_finished;
         let Some(begun) = self.begun.filter(is_relevant) else {
             return Course::Write;
@@ -258,6 +278,14 @@ impl Progress {
             Caution::AtMostOnce => Course::Uncertain,
         }
     }
+}
+
+fn is_of(mark: u8, direction: Direction) -> bool {
+    mark & !GUESSED == direction as u8
+}
+
+fn are_all_of(marks: &[u8], direction: Direction) -> bool {
+    !marks.is_empty() && marks.iter().all(|it| is_of(*it, direction))
 }
 
 /// The attributes in which the line's images differ outside the chosen paths.

@@ -49,6 +49,7 @@ impl Writer<'_> {
         let batch = self.read_batch(&calls).await;
         let end_of = async |mut call: Call| {
             let is_back = match &call.finished {
+                Some(part) if call.is_guessed => self.lacks_wanted_values(part).await,
                 Some(part) => self.is_back(part, &batch).await,
                 None => Ok(false),
             };
@@ -77,6 +78,10 @@ impl Writer<'_> {
             Ok(None) | Err(_) => self.target.read_item(self.context, line).await?,
         };
         Ok(is_back(line, self.verb.direction(), present.as_ref()))
+    }
+
+    async fn lacks_wanted_values(&self, line: &Change) -> Result<bool, Failure> {
+        Ok(self.plain().look(line).await?.outcome != Outcome::Unchanged)
     }
 
     async fn read_batch(&self, calls: &[Call]) -> Result<Found, Failure> {

@@ -290,6 +290,18 @@ fn the_file_of_conflicts_is_private_and_replaces_no_file() {
 }
 
 #[test]
+fn a_run_that_stops_early_leaves_no_file_of_conflicts() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("left.jsonl");
+    let mut conflicts =
+        NewFile::prepare("orders", "conflicts", "--conflicts", Some(&path)).unwrap();
+    conflicts.add(&line()).unwrap();
+    assert_eq!(fs::read_dir(&folder).unwrap().count(), 0);
+    assert_eq!(conflicts.finish(), Ok(Some(path.display().to_string())));
+    assert_eq!(fs::read_dir(&folder).unwrap().count(), 1);
+}
+
+#[test]
 fn a_file_of_conflicts_that_was_cut_off_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("left.jsonl");

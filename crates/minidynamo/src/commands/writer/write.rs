@@ -225,6 +225,7 @@ impl<'a> Writer<'a> {
             progress.fit(&change, direction);
             let finished = progress.finished_part(&change, direction);
             let finished = finished.filter(|_| !self.ignores_journal);
+            let is_guessed = progress.is_guessed(direction);
             let next = self.new_attempt();
             let course = if finished.is_none() || progress.narrow(&mut change, direction) {
                 progress.course(&change, caution, next)
@@ -249,6 +250,7 @@ impl<'a> Writer<'a> {
                 change,
                 text,
                 finished,
+                is_guessed,
                 opposing,
                 course,
                 attempt,

@@ -154,5 +154,10 @@ fn the_journal_holds_a_wide_attribute_back_once_a_path_in_it_is_finished() {
     line.paths = Some(vec![paths::parse("m.7").unwrap()]);
     let mut progress = progress::Progress::default();
     progress.finish(&line, Direction::Backward);
+    assert!(progress.is_guessed(Direction::Backward));
     assert!(!progress.narrow(&mut line, Direction::Backward));
+
+    line.paths = Some(vec![paths::parse("m").unwrap()]);
+    progress.finish(&line, Direction::Backward);
+    assert!(!progress.is_guessed(Direction::Backward));
 }

@@ -194,6 +194,38 @@ fn the_journal_knows_the_paths_of_a_folded_line_whatever_a_run_chooses() {
 }
 
 #[test]
+fn marks_that_may_stand_for_other_paths_stay_a_guess_until_a_run_finishes_those() {
+    let images = ["p=1 s=1", "a=1 p=2 s=2", "p=3 s=3"];
+    let line = |named| folded(Verb::Apply, &images, "p=1 s=7", &choosing(named)).unwrap();
+    // 0.7.0 has marked only the paths in which the line's own images differ.
+    for marks in [vec![Forward as u8, 0], vec![Forward as u8; 2]] {
+        let mut progress = Progress {
+            marks,
+            ..Progress::default()
+        };
+        progress.fit(&line("s"), Forward);
+        assert!(progress.is_guessed(Forward));
+        assert!(progress.finished_part(&line("s"), Forward).is_some());
+        for (named, is_guessed) in [("p", true), ("s", false)] {
+            progress.finish(&line(named), Forward);
+            progress.fit(&line("s"), Forward);
+            assert_eq!(progress.is_guessed(Forward), is_guessed, "{named}");
+        }
+    }
+
+    // A line with too many parts has a single mark.
+    for (named, is_guessed) in [("p", true), ("*", false), ("", false)] {
+        let mut line = line(named);
+        line.pin_parts(&[]);
+        let mut progress = Progress::default();
+        progress.finish(&line, Forward);
+        progress.fit(&line, Forward);
+        assert!(progress.is_finished(Forward));
+        assert_eq!(progress.is_guessed(Forward), is_guessed, "{named}");
+    }
+}
+
+#[test]
 fn each_of_several_exports_has_a_key_once() {
     let bucket = tempfile::tempdir().unwrap();
     let export = |hours, changes: &[Value]| export(bucket.path(), hours, BOTH_IMAGES, changes);

@@ -345,3 +345,39 @@ fn the_journal_is_private_shared_by_runs_and_forgets_old_lines() {
             .contains("damaged")
     );
 }
+
+#[test]
+fn only_the_lines_that_a_plan_may_still_write_count_as_irreversible() {
+    let mut target = target();
+    target.indexes.push(model::Index {
+        name: "texts".into(),
+        partition: vec![KeyAttribute {
+            name: "a".into(),
+            kind: Kind::S,
+        }],
+        sort: Vec::new(),
+        projected: model::Projected::All,
+        vector: None,
+    });
+    let lines = [change(1, "a=1", "-"), change(2, "b=1", "-")].map(|it| parsed(&it));
+    let preview = preview::Preview::new(Verb::Bulk, &target);
+    let mut plan = plan::NewPlan::new(tempfile::tempfile().unwrap(), preview);
+    for line in &lines {
+        plan.add(line).unwrap();
+    }
+    let plan = plan.finish(&target.schema).unwrap();
+    let journal = Journal::temporary().unwrap();
+    let is_any_left = |progress: &Progress| {
+        let id = LineId::of(&target.id, &lines[0]);
+        journal.put(id, progress).unwrap();
+        let left = irreversible::Irreversible::left_in(&plan, &target, &journal);
+        left.unwrap().problem().is_some()
+    };
+    let mut progress = Progress::default();
+    progress.begin(attempt(Forward));
+    assert!(is_any_left(&progress));
+    progress.finish(&lines[0], Forward);
+    assert!(!is_any_left(&progress));
+    progress.begin(attempt(Backward));
+    assert!(is_any_left(&progress));
+}
