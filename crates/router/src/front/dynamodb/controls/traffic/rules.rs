@@ -99,7 +99,10 @@ impl Effect {
     fn suits(self, operation: Op) -> bool {
         match self {
             Self::Throttle(_) | Self::Fail | Self::LoseAnswer { .. } | Self::Delay { .. } => true,
-            Self::Unprocessed(_) => matches!(operation, Op::BatchGetItem | Op::BatchWriteItem),
+            Self::Unprocessed(_) => matches!(
+                operation,
+                Op::BatchGetItem | Op::BatchInsertItem | Op::BatchWriteItem
+            ),
             Self::ShortPage(_) => matches!(operation, Op::Query | Op::Scan | Op::ExecuteStatement),
             Self::Stale => matches!(
                 operation,
