@@ -1,12 +1,13 @@
 //! `--seed` and `import` of files and folders.
 
 use std::fs;
+use std::io::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
 use serde_json::json;
 
-use crate::support::{Cli, Directory, Http, Output, Process, binary, eventually, root};
+use crate::support::{Cli, Directory, Http, Output, Process, binary, eventually, free_port, root};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_later_seed_replaces_items_and_an_import_loses_none_unasked() {
@@ -115,6 +116,63 @@ async fn losses_need_their_flag(cli: &Cli, router: &str, file: &str, lines: &[St
         assert_ne!(failed.code, 0, "{flags}");
         assert!(flags.is_empty() || failed.stderr.contains("lose 90 items"));
     }
+    for flag in ["--overwrite", "--keep-existing"] {
+        let failed = run(&repeats, &format!(r#"IMPORT copy "$2" {flag} --skip 91"#)).await;
+        failed.assert_failed(2, "lose 90 items");
+    }
+    // The skipped lines are compared, but not written.
+    let distinct = lines[..31].join("\n");
+    let continued = run(&distinct, r#"IMPORT copy "$2" --overwrite --skip 29"#).await;
+    assert!(continued.stderr.ends_with("imported 2 items into copy\n"));
+
+    // A refused pipe has written earlier items, and its advice replaces them.
+    let piped = r#"cat "$2" | IMPORT piped"#;
+    let failed = run(&repeats, piped).await;
+    failed.assert_failed(2, "use --accept-loss and --overwrite");
+    let advised = run(&repeats, &format!("{piped} --accept-loss --overwrite")).await;
+    assert_eq!(advised.code, 0, "{advised:?}");
+    let exported = cli.ok(&["export", "piped"]).await;
+    assert!((90..120).all(|seen| exported.contains(&format!(r#""seen":{{"N":"{seen}"}}"#))));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_seed_keeps_what_a_client_writes_meanwhile() {
+    let directory = Directory::of_this_test();
+    let path = |name| directory.path().join(name).to_str().unwrap().to_owned();
+    let (seed, own) = (path("birds.json"), path("own.json"));
+    fs::write(&own, r#"{"ring": 1, "by": "client"}"#).unwrap();
+    // A pipe holds the seed until the client has written.
+    assert_eq!(Output::of("mkfifo", &[&seed]).await.code, 0);
+    let pipe = fs::File::options().read(true).write(true).open(&seed);
+    let mut pipe = pipe.unwrap();
+    let definition = json!({ "Table": {
+        "KeySchema": [{ "AttributeName": "ring", "KeyType": "HASH" }],
+        "AttributeDefinitions": [{ "AttributeName": "ring", "AttributeType": "N" }],
+    }});
+    writeln!(pipe, "{definition}").unwrap();
+    let address = format!("127.0.0.1:{}", free_port());
+    let mut server = Process::new(&directory, "dev", ["dev", "--seed", &seed])
+        .with_variable("MINIDYNAMO_LISTEN", &address)
+        .with_variable("MINIDYNAMO_ADMIN_LISTEN", "127.0.0.1:0")
+        .with_variable("MINIDYNAMO_DYNAMODB_LISTEN", "127.0.0.1:0");
+    server.spawn();
+    let cli = Cli::new(format!("http://{address}"));
+    eventually("the client writes", Duration::from_mins(1), || async {
+        let written = cli.run(&["import", "birds", &own]).await;
+        (written.code == 0).then_some(()).ok_or(written.stderr)
+    })
+    .await;
+    for ring in [1, 2] {
+        writeln!(pipe, "{}", json!({ "ring": ring, "by": "seed" })).unwrap();
+    }
+    drop(pipe);
+    server.wait_ready().await;
+
+    let exported = cli.ok(&["export", "birds"]).await;
+    for writer in ["client", "seed"] {
+        assert_eq!(exported.matches(writer).count(), 1, "{exported}");
+    }
+    assert!(server.stderr().contains("skipped 1 item of table birds"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -49,36 +49,44 @@ impl Losses {
 
 /// What the reading that writes does about repeated keys.
 pub(super) enum Reading {
-    /// It notes the keys, for a check at the end, and writes nothing of the first `skip` lines.
-    Only { ledger: Ledger, skip: u64 },
+    /// It notes the keys, for a check at the end.
+    Only(Ledger),
     /// It leaves out the items that the first reading has found again later.
     Second(Ledger),
 }
 
 impl Reading {
-    /// Leaves the batch with different keys, or with no item.
-    pub(super) fn prepare(&mut self, batch: &mut Batch) -> Result<(), Failure> {
+    /// Leaves the batch with different keys, and with no item of the first `skip` lines.
+    pub(super) fn prepare(&mut self, batch: &mut Batch, skip: u64) -> Result<(), Failure> {
         match self {
-            Self::Only { ledger, skip } => {
+            Self::Only(ledger) => {
                 ledger.add(batch)?;
-                batch.entries.retain(|entry| entry.place.offset >= *skip);
                 batch.keep_last_of_each_key();
-                Ok(())
             }
-            Self::Second(ledger) => ledger.keep_last(batch),
+            Self::Second(ledger) => ledger.keep_last(batch)?,
         }
+        batch.entries.retain(|entry| entry.place.offset >= skip);
+        Ok(())
     }
 }
 
 impl Import<'_> {
+    /// Takes the skipped lines as written. They are still read if no conflict would reveal that a
+    /// later line repeats one of their keys.
+    pub(super) fn continue_after_skipped(&mut self, options: &mut Options) {
+        self.done = options.skip;
+        if self.existing != Existing::Refuse && !self.losses.are_accepted {
+            options.skip = 0;
+        }
+    }
+
     /// Writes the items, and fails if that loses any unasked.
     pub(super) async fn write_without_loss(
         &mut self,
         mut input: Input,
-        mut options: Options,
+        options: Options,
         show: &dyn Fn(usize),
     ) -> Result<(), Failure> {
-        self.done = options.skip;
         let accepts_repeats =
             self.losses.are_accepted || options.skips_invalid_items && input.is_dynamodb_local();
         // Only a first reading can tell which item of a key is the last one.
@@ -93,17 +101,12 @@ impl Import<'_> {
             self.check_repeats(&mut ledger, accepts_repeats)?;
             Reading::Second(ledger)
         } else {
-            let skip = options.skip;
-            // No conflict would reveal that a later line repeats the key of a skipped one.
-            if self.existing != Existing::Refuse {
-                options.skip = 0;
-            }
-            Reading::Only { ledger, skip }
+            Reading::Only(ledger)
         };
         let written = self.write_items(input, options, &mut reading, show).await;
         match reading {
             // Also after a failure, which a repeated key may have caused.
-            Reading::Only { mut ledger, .. } => self.check_repeats(&mut ledger, false).and(written),
+            Reading::Only(mut ledger) => self.check_repeats(&mut ledger, false).and(written),
             Reading::Second(ledger) => {
                 written?;
                 if ledger.is_unchanged() {
@@ -123,7 +126,7 @@ impl Import<'_> {
         ledger: &mut Ledger,
         show: &dyn Fn(usize),
     ) -> Result<(), Failure> {
-        let mut schemas = HashMap::new();
+        let (mut schemas, skip) = (HashMap::new(), self.done);
         let mut events = batches::read(Arc::clone(input), options.clone())?;
         while let Some(event) = events.recv().await {
             match event {
@@ -156,7 +159,7 @@ impl Import<'_> {
                 Event::End(Ok(())) => return Ok(()),
                 Event::End(Err(error)) => {
                     self.done = self.done.min(error.restart.unwrap_or(u64::MAX));
-                    self.refusal = (self.done == options.skip).then_some(Refusal::Invalid);
+                    self.refusal = (self.done == skip).then_some(Refusal::Invalid);
                     return Err(Failure::usage(error.message));
                 }
             }
@@ -234,10 +237,18 @@ impl Import<'_> {
             self.warnings.push(warning);
             return Ok(());
         }
+        let flag = self.losses.flag;
+        // A seed that fails deletes its tables.
+        let remedy = if self.has_begun() && self.seed.is_none() {
+            format!(
+                "The table may have the earlier item already. Check its keys, or use {flag} and \
+                 --overwrite, without --skip, to replace its items with the last one of each key"
+            )
+        } else {
+            format!("Check the table's keys, or add {flag} to keep the last item of each key")
+        };
         Err(self.refuse(format!(
-            "{example}. Repeated keys lose {items} in all. Check the table's keys, or add {} to \
-             keep the last item of each key",
-            self.losses.flag
+            "{example}. Repeated keys lose {items} in all. {remedy}"
         )))
     }
 

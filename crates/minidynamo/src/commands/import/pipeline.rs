@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use client::{Client, Reason};
 use futures::StreamExt as _;
@@ -65,6 +66,8 @@ pub(super) struct Table {
     pub(super) items: usize,
     /// Those that `--keep-existing` has left out.
     pub(super) skipped: usize,
+    /// See [`Writer::cannot_compare`].
+    cannot_compare: Arc<AtomicBool>,
 }
 
 /// What the running requests contain.
@@ -127,6 +130,11 @@ impl<'a> Import<'a> {
     /// The number of items that were written.
     pub(super) fn items(&self) -> usize {
         self.tables.values().map(|table| table.items).sum()
+    }
+
+    /// Whether this run, or the one that it continues, has written a part of the input.
+    pub(super) fn has_begun(&self) -> bool {
+        !self.is_dry && (self.done > 0 || self.items() > 0)
     }
 
     /// Calls `show` with the number of items after each batch.
@@ -214,7 +222,7 @@ impl<'a> Import<'a> {
                 event = events.recv(), if next.is_none() => {
                     next = Some(event.ok_or_else(|| Failure::new("reading has failed"))?);
                     if let Some(Event::Batch(batch)) = &mut next {
-                        reading.prepare(batch)?;
+                        reading.prepare(batch, skip)?;
                     }
                 }
                 Some(written) = writes.next() => {
@@ -238,8 +246,9 @@ impl<'a> Import<'a> {
         batch: Batch,
     ) -> impl Future<Output = Result<(Batch, usize), Failure>> + use<'a> {
         let (client, is_dry, existing) = (self.client, self.is_dry, self.existing);
-        let schema = self.tables.get(&batch.table).map(|table| &table.schema);
-        let keys = schema.into_iter().flat_map(|schema| &schema.keys);
+        let table = self.tables.get(&batch.table);
+        let cannot_compare = table.map_or_else(Arc::default, |it| Arc::clone(&it.cannot_compare));
+        let keys = table.into_iter().flat_map(|table| &table.schema.keys);
         let keys: Vec<_> = keys.map(|(name, _)| name.clone()).collect();
         async move {
             if is_dry || batch.entries.is_empty() {
@@ -250,6 +259,7 @@ impl<'a> Import<'a> {
                 table: &batch.table,
                 keys: &keys,
                 existing,
+                cannot_compare: &cannot_compare,
             };
             let skipped = writer.batch(&batch.entries).await?;
             Ok((batch, skipped))
@@ -277,6 +287,7 @@ impl<'a> Import<'a> {
             definitions: Vec::new(),
             items: 0,
             skipped: 0,
+            cannot_compare: Arc::default(),
         })
     }
 

@@ -14,6 +14,7 @@ use transfer::{Input, Options};
 use self::progress::{Progress, Record};
 use super::losses::Losses;
 use super::pipeline::Import;
+use super::write::Existing;
 use super::{mappings, tables};
 use crate::failure::Failure;
 
@@ -110,10 +111,16 @@ async fn import(
     let input = Input::find(paths).map_err(|error| Failure::usage(error.message))?;
     let mut import = Import::new(client, false);
     import.seed = Some(progress);
+    // Another item can only be a client's, because only the last item of each key is written.
+    import.existing = Existing::Keep;
     import.losses = Losses::of_start(&options, paths);
     import.run(input, options, &|_| {}).await?;
     for warning in &import.warnings {
         tracing::warn!("--seed: {}", warning.escape_debug());
+    }
+    for (name, table) in import.tables.iter().filter(|it| it.1.skipped > 0) {
+        let items = super::count(table.skipped);
+        tracing::warn!("--seed has skipped {items} of table {name}: clients have written first");
     }
     tracing::info!("--seed has imported {}", super::count(import.items()));
     Ok(())

@@ -1,6 +1,7 @@
 //! Writes one batch.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -44,7 +45,8 @@ impl Existing {
         } else if forbids_comparison(failure) {
             Some(
                 "comparing items needs routers of 0.8.0, and the actions BatchWriteItem and \
-                 BatchGetItem; to do without it, add --overwrite or --keep-existing",
+                 BatchGetItem; to do without it, add --overwrite, which needs BatchWriteItem, or \
+                 --keep-existing, which needs PutItem",
             )
         } else {
             None
@@ -59,6 +61,8 @@ pub(super) struct Writer<'a> {
     /// The names of the partition key and the sort key.
     pub(super) keys: &'a [String],
     pub(super) existing: Existing,
+    /// Whether `BatchInsertItem` was refused for this table. All its batches share it.
+    pub(super) cannot_compare: &'a AtomicBool,
 }
 
 impl Writer<'_> {
@@ -105,8 +109,14 @@ impl Writer<'_> {
         match self.existing {
             Existing::Refuse => self.insert(entries).await,
             Existing::Overwrite => self.put(entries).await.map(|()| Vec::new()),
+            Existing::Keep if self.cannot_compare.load(Ordering::Relaxed) => {
+                self.put_absent(entries).await
+            }
             Existing::Keep => match self.insert(entries).await {
-                Err(failure) if forbids_comparison(&failure) => self.put_absent(entries).await,
+                Err(failure) if forbids_comparison(&failure) => {
+                    self.cannot_compare.store(true, Ordering::Relaxed);
+                    self.put_absent(entries).await
+                }
                 inserted => inserted,
             },
         }
@@ -287,6 +297,8 @@ mod tests {
             for flag in ["--overwrite", "--keep-existing"] {
                 assert_eq!(remedy.contains(flag), helps, "{failure:?}");
             }
+            let names_action = remedy.contains("--keep-existing, which needs PutItem");
+            assert_eq!(names_action, forbids_comparison(&failure), "{failure:?}");
             assert_eq!(Existing::Overwrite.remedy(&failure), None);
         }
     }
