@@ -38,6 +38,8 @@ pub(crate) struct Doubt {
 #[derive(Clone, Copy, PartialEq)]
 enum Types {
     None,
+    /// Only those with a tag of the console, like `{"$SS": ["a"]}`.
+    Tagged,
     All,
     /// All, except those in a map that clearly has plain JSON.
     OutsideMaps,
@@ -77,8 +79,17 @@ impl Item {
 
     /// Gives types to a valid JSON value.
     pub(crate) fn with_types(value: &str) -> Result<String, String> {
+        Self::typed_value(value, Types::None)
+    }
+
+    /// The same for the console's plain JSON, in which sets and binary values have tags.
+    pub(crate) fn with_types_of_tags(value: &str) -> Result<String, String> {
+        Self::typed_value(value, Types::Tagged)
+    }
+
+    fn typed_value(value: &str, types: Types) -> Result<String, String> {
         let mut item = Self::default();
-        item.value(value, Types::None, 1)?;
+        item.value(value, types, 1)?;
         Ok(item.json)
     }
 
@@ -127,7 +138,7 @@ impl Item {
         if depth > MAX_DEPTH {
             return Err(format!("a value has more than {MAX_DEPTH} levels"));
         }
-        let has_types = types != Types::None;
+        let has_types = !matches!(types, Types::None | Types::Tagged);
         let (kind, content) = if has_types {
             typed(text)
                 .or_else(|| sdk::attribute_value(text))
@@ -135,6 +146,8 @@ impl Item {
                     let text = quoted(text);
                     format!("{text} is no value with one type, like {{\"S\":\"ada\"}}")
                 })?
+        } else if types == Types::Tagged {
+            tagged(text).unwrap_or_else(|| untyped(text))
         } else {
             untyped(text)
         };
@@ -214,6 +227,15 @@ pub(crate) fn typed(text: &str) -> Option<(Kind, &str)> {
     let (name, content) = members.next()?;
     let kind = Kind::from_name(&json::string(name)?)?;
     members.next().is_none().then_some((kind, content))
+}
+
+/// The same for a value like `{"$B": "aGk="}`. `$M` holds a map that looks like such a value.
+fn tagged(text: &str) -> Option<(Kind, &str)> {
+    let mut members = json::members(text);
+    let (name, content) = members.next()?;
+    let kind = Kind::from_name(json::bare(name)?.strip_prefix('$')?)?;
+    let is_tag = matches!(kind, Kind::B | Kind::SS | Kind::NS | Kind::BS | Kind::M);
+    (is_tag && members.next().is_none()).then_some((kind, content))
 }
 
 /// Whether no member has a type, and one can't even be meant to have one.

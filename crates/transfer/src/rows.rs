@@ -2,6 +2,7 @@
 //!
 //! The files are read twice. The [`Survey`] chooses the types, and then [`read`] makes the items.
 
+mod download;
 mod guess;
 mod layout;
 mod number;
@@ -32,8 +33,8 @@ const MAX_COLUMNS: usize = 65_536;
 const HEADER_BYTES: u64 = 64 << 10;
 const MISQUOTED: &str = "text follows a closing quote: quote the whole cell, and double its quotes";
 const PADDED: &str = "a blank follows each delimiter, and stays in the strings";
-const NO_UTF_8: &str =
-    "the text is not UTF-8: add --encoding with the file's encoding, such as windows-1252";
+const NO_UTF_8: &str = "the text is not UTF-8: add --encoding with the file's encoding, such as \
+                        windows-1252. It holds for all files, so import those in UTF-8 separately";
 /// The words of spreadsheets in English, German, French and Spanish.
 const TRUE: [&str; 4] = ["true", "wahr", "vrai", "verdadero"];
 const FALSE: [&str; 4] = ["false", "falsch", "faux", "falso"];
@@ -110,7 +111,6 @@ impl<'a> File<'a> {
             file.next_row()?;
         }
         if let Some(line) = file.next_row()? {
-            file.columns = columns(&file.row, csv, schema).map_err(|it| Problem::at(line, it))?;
             file.has_quoted_headings = (0..file.row.len()).all(|it| file.start.is_quoted(it));
             let has_blank = |it| file.row[it].starts_with(b" ") && !file.start.is_quoted(it);
             file.is_padded = (1..file.row.len()).all(has_blank);
@@ -118,6 +118,10 @@ impl<'a> File<'a> {
                 && raw.starts_with(texts::BOM)
                 && file.layout.delimiter == b','
                 && start.windows(3).any(|it| it == b"\"\r\n");
+            if file.is_download {
+                download::remove_apostrophes(&mut file.row);
+            }
+            file.columns = columns(&file.row, csv, schema).map_err(|it| Problem::at(line, it))?;
         }
         Ok(file)
     }
@@ -130,6 +134,9 @@ impl<'a> File<'a> {
             let line = self.start.line;
             if !result.map_err(|error| Problem::unreadable(line, &error))? {
                 return Ok(None);
+            }
+            if self.is_download {
+                download::remove_apostrophes(&mut self.row);
             }
             if !self.row.as_slice().trim_ascii().is_empty() {
                 return Ok(Some(line));
@@ -188,7 +195,7 @@ pub(crate) fn read(bytes: Bytes<'_>, csv: &Csv, to: &mut Receiver<'_>) -> Result
         if to.skips(line) {
             continue;
         }
-        let item = file.cells().and_then(|it| item_of(&it, &file.columns));
+        let item = file.cells().and_then(|it| item_of(&it, &file));
         let item = item.map_err(|text| Problem::at(line, text))?;
         if !file.is_padded && is_padded(&file.row, &file.columns, has_padded_headings) {
             to.warn_once(line, PADDED);
@@ -299,19 +306,19 @@ fn is_padded(row: &ByteRecord, columns: &[Column], has_padded_headings: bool) ->
 }
 
 /// The row in DynamoDB's JSON.
-fn item_of(cells: &[&str], columns: &[Column]) -> Result<String, String> {
+fn item_of(cells: &[&str], file: &File<'_>) -> Result<String, String> {
     let mut attributes = Vec::new();
     for (
         &cell,
         Column {
             name, kind, mark, ..
         },
-    ) in cells.iter().zip(columns)
+    ) in cells.iter().zip(&file.columns)
     {
         let cell = if *kind == Kind::S { cell } else { cell.trim() };
         if !cell.is_empty() {
             let number = (*kind == Kind::N).then(|| mark.read(cell)).flatten();
-            let value = value_of(number.as_deref().unwrap_or(cell), *kind);
+            let value = value_of(number.as_deref().unwrap_or(cell), *kind, file.is_download);
             let value = value.map_err(|text| format!("column {}: {text}", quoted(name)))?;
             attributes.push(format!("{}:{value}", json::quote(name)));
         }
@@ -330,9 +337,10 @@ fn shown(text: &str) -> String {
 }
 
 /// Lists, maps and sets are JSON, with or without types inside.
-fn value_of(cell: &str, kind: Kind) -> Result<String, String> {
+fn value_of(cell: &str, kind: Kind, is_download: bool) -> Result<String, String> {
     let is = |word: &str| cell.eq_ignore_ascii_case(word);
     let is_json = |bracket| cell.starts_with(bracket) && json::check(cell).is_ok();
+    let has_tags = is_download && download::has_object(cell);
     // `null` is also a string, and valid base64.
     let may_be_null = !matches!(kind, Kind::S | Kind::B);
     let kind = if may_be_null && is("null") {
@@ -344,6 +352,8 @@ fn value_of(cell: &str, kind: Kind) -> Result<String, String> {
         Kind::S | Kind::N | Kind::B => json::quote(cell),
         Kind::Bool if let Some(value) = boolean(cell) => value.to_string(),
         Kind::Null if is("null") || is("true") => "true".to_owned(),
+        Kind::L if has_tags && is_json('[') => return Item::with_types_of_tags(cell),
+        Kind::M if has_tags && is_json('{') => return Item::with_types_of_tags(cell),
         Kind::L if is_json('[') => {
             if !json::elements(cell).all(|it| item::typed(it).is_some()) {
                 return Item::with_types(cell);
@@ -358,7 +368,11 @@ fn value_of(cell: &str, kind: Kind) -> Result<String, String> {
         }
         // AWS's older console writes `{ "a", "b" }`.
         Kind::SS | Kind::NS | Kind::BS if cell.starts_with('{') && cell.ends_with('}') => {
-            return value_of(&format!("[{}]", &cell[1..cell.len() - 1]), kind);
+            return value_of(
+                &format!("[{}]", &cell[1..cell.len() - 1]),
+                kind,
+                is_download,
+            );
         }
         Kind::SS | Kind::NS | Kind::BS if is_json('[') => {
             let mut set = String::from("[");

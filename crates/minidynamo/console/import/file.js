@@ -69,9 +69,11 @@ async function sampleOf({ TableName }) {
  * @returns {Promise<Content>}
  */
 export async function readFile(table, file) {
-  const text = decode(await bytesOf(file));
+  const bytes = await bytesOf(file);
+  const text = decode(bytes);
+  const hasUtf8Mark = [0xef, 0xbb, 0xbf].every((byte, position) => bytes[position] === byte);
   const keyTypes = new Map(table.AttributeDefinitions.map((it) => [it.AttributeName, it.AttributeType]));
-  const content = /^\s*([[{]|$)/.test(text) ? readJson(text, keyNames(table)) : readCsv(text, keyNames(table), keyTypes, await sampleOf(table));
+  const content = /^\s*([[{]|$)/.test(text) ? readJson(text, keyNames(table)) : readCsv(text, hasUtf8Mark, keyNames(table), keyTypes, await sampleOf(table));
   if (content.entries.length === 0) throw new Error("This file has no items.");
   return content;
 }

@@ -13,7 +13,19 @@ import { attribute } from "./values.js";
 /** The browser holds the whole file in memory. */
 const MOST_CHARACTERS = 50_000_000;
 /** Where a formula could begin. A spreadsheet that expects another delimiter also begins cells within our quotes. */
-const FORMULA = /(^|[;\t\r\n])(?=(?:"|[^\S\t\r\n])*[=+\-@＝＋－＠])/g;
+const CELL_START = /(^|[;\t\r\n])/.source;
+/** One that already has apostrophes gets another, so that an import can always remove one. */
+const FORMULA_AHEAD = /(?='*(?:"|[^\S\t\r\n])*[=+\-@＝＋－＠])/.source;
+const FORMULA = new RegExp(CELL_START + FORMULA_AHEAD, "g");
+const GUARDED_FORMULA = new RegExp(`${CELL_START}'${FORMULA_AHEAD}`, "g");
+
+/**
+ * The text of a downloaded cell, without the apostrophes that it has got.
+ * @param {string} text
+ */
+export function withoutApostrophes(text) {
+  return text.replace(GUARDED_FORMULA, "$1");
+}
 
 /** @param {import("./values.js").Value | undefined} value */
 function cell(value) {

@@ -32,6 +32,10 @@ pub(super) struct Cell<'a> {
     pub(super) file: &'a Arc<str>,
     pub(super) line: u64,
     pub(super) quotes: Quotes,
+    /// Whether its file has the form that the console's Download gives it.
+    pub(super) is_download: bool,
+    /// Whether its file has a form in which programs write points only before fractions.
+    pub(super) has_usual_point: bool,
 }
 
 /// Some programs put all text in quotes, also the headings, and no number.
@@ -60,6 +64,11 @@ impl Cell<'_> {
         }
     }
 
+    /// In a download, a cell without quotes is a number as DynamoDB writes it, however long.
+    fn is_exact(&self) -> bool {
+        self.is_download && self.quotes == Quotes::Absent
+    }
+
     /// Keeps the first such cell.
     fn note_in(&self, first: &mut Option<Example>) {
         first.get_or_insert_with(|| self.example());
@@ -76,20 +85,25 @@ pub(super) enum Doubt<'a> {
     MixedSample(&'a Example),
     /// Its quotes may mean text.
     Quoted(&'a Example),
+    /// A download writes this type and a string in the same way.
+    Downloaded(&'a Example, Kind),
+    /// It is a download's fraction, but the column's mark is the comma.
+    Exact(&'a Example),
     /// Its only mark may begin the fraction, or group the thousands.
     Unclear(&'a Example),
     /// Another cell or the user has chosen this mark.
     OtherMark(&'a Example, Decimal),
 }
 
-/// What the quotes around a number mean, in files whose headings have them too.
+/// What the quotes around a number mean, in a file whose headings have them too.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum QuotedNumbers {
     /// All cells have quotes.
     Numbers,
-    /// Other numbers have none.
+    /// Other values have none.
     Text,
     /// The console writes such a file if it has only strings. PowerShell writes it for all types.
+    /// Or only missing values have none, which programs of both sorts write.
     Unclear,
 }
 
@@ -106,18 +120,29 @@ pub(super) struct Tally {
     misfits: BTreeMap<&'static str, Example>,
     /// Digits that mean text, like `007`.
     code: Option<Example>,
+    /// A number in quotes in the present file, whose end tells what they mean.
     quoted_number: Option<Example>,
-    pub(super) has_unquoted_number: bool,
+    quoted_as_text: Option<Example>,
+    quoted_unclearly: Option<Example>,
+    has_unquoted_number: bool,
+    /// A cell in quotes in a download.
+    downloaded: Option<Example>,
+    /// A download's fraction. It says nothing about the marks of other files.
+    exact_fraction: Option<Example>,
     needs_point: Option<Example>,
     needs_comma: Option<Example>,
     /// A number like `1.299`.
     unclear: Option<Example>,
+    /// Whether the form of its file leaves any such number unclear.
+    has_unusual_mark: bool,
 }
 
 impl Tally {
-    /// In a download of the console, a cell without quotes is a number, however long it is.
-    pub(super) fn add(&mut self, cell: &Cell<'_>, is_download: bool) {
+    pub(super) fn add(&mut self, cell: &Cell<'_>) {
         let text = cell.text;
+        if cell.is_download && cell.quotes == Quotes::Present {
+            cell.note_in(&mut self.downloaded);
+        }
         if text.eq_ignore_ascii_case("null") {
             self.has_null = true;
             return;
@@ -128,16 +153,15 @@ impl Tally {
         for kind in STRICT_KINDS {
             let is_misfit = || match kind {
                 Kind::N => !fits_number,
-                _ => !fits(text, kind),
+                _ => !fits(cell, kind),
             };
             if !self.misfits.contains_key(kind.name()) && is_misfit() {
                 self.misfits.insert(kind.name(), cell.example());
             }
         }
-        let is_exact = is_download && cell.quotes == Quotes::Absent;
         let kind = if !is_number {
-            kind_of(text)
-        } else if fits_number && (is_exact || !number::is_long(text)) {
+            kind_of(cell)
+        } else if fits_number && (cell.is_exact() || !number::is_long(text)) {
             Some(Kind::N)
         } else {
             cell.note_in(&mut self.code);
@@ -151,18 +175,35 @@ impl Tally {
         if kind.is_some() {
             self.typed_cells += 1;
             self.kind = self.kind.or(kind);
-        } else if !PLACEHOLDERS.iter().any(|it| text.eq_ignore_ascii_case(it)) {
+        } else if !is_missing(text) {
             self.text_cells += 1;
         }
+    }
+
+    /// Call it after the last cell of each file.
+    pub(super) fn end_file(&mut self, quoted: QuotedNumbers) {
+        let cell = self.quoted_number.take();
+        let first = match quoted {
+            QuotedNumbers::Numbers => return,
+            QuotedNumbers::Text => &mut self.quoted_as_text,
+            QuotedNumbers::Unclear => &mut self.quoted_unclearly,
+        };
+        *first = first.take().or(cell);
     }
 
     /// Notes which decimal mark the cell needs. Returns whether it is a number.
     fn add_mark(&mut self, cell: &Cell<'_>) -> bool {
         match [Decimal::Point, Decimal::Comma].map(|mark| mark.read(cell.text)) {
             [None, None] => return false,
+            [Some(_), _] if cell.is_exact() && cell.text.contains('.') => {
+                cell.note_in(&mut self.exact_fraction);
+            }
             [Some(_), None] => cell.note_in(&mut self.needs_point),
             [None, Some(_)] => cell.note_in(&mut self.needs_comma),
-            [one, other] if one != other => cell.note_in(&mut self.unclear),
+            [one, other] if one != other => {
+                cell.note_in(&mut self.unclear);
+                self.has_unusual_mark |= !cell.has_usual_point || cell.text.contains(',');
+            }
             _ => {}
         }
         true
@@ -179,17 +220,17 @@ impl Tally {
     }
 
     /// The type that agrees with the cells, and with the types that the table's items have.
-    pub(super) fn kind(&self, sample: &[Kind], quoted: QuotedNumbers) -> Result<Kind, Doubt<'_>> {
+    pub(super) fn kind(&self, sample: &[Kind]) -> Result<Kind, Doubt<'_>> {
         let misfit = |kind: Kind| self.misfits.get(kind.name());
         match (sample, &self.first) {
             ([kind], _) => match misfit(*kind) {
                 Some(cell) => Err(Doubt::Contradiction(cell, *kind)),
                 None => Ok(*kind),
             },
-            (_, None) => Ok(Kind::Null),
-            ([], _) => self.kind_of_cells(quoted),
+            (_, None) => self.unless_downloaded(Kind::Null),
+            ([], _) => self.kind_of_cells(),
             (_, Some(first)) => {
-                let kind = self.kind_of_cells(quoted)?;
+                let kind = self.kind_of_cells()?;
                 let fitting = sample.iter().filter(|it| misfit(**it).is_none());
                 if fitting.eq([&kind]) {
                     Ok(kind)
@@ -200,24 +241,35 @@ impl Tally {
         }
     }
 
-    fn kind_of_cells(&self, quoted: QuotedNumbers) -> Result<Kind, Doubt<'_>> {
+    fn kind_of_cells(&self) -> Result<Kind, Doubt<'_>> {
         let Some(kind) = self.kind.filter(|_| self.typed_cells >= self.text_cells) else {
             return Ok(Kind::S);
         };
         if kind == Kind::N && self.code.is_some() {
             return Ok(Kind::S);
         }
-        if let Some(cell) = &self.quoted_number {
-            match quoted {
-                QuotedNumbers::Numbers => {}
-                QuotedNumbers::Text if !self.has_unquoted_number => return Ok(Kind::S),
-                _ => return Err(Doubt::Quoted(cell)),
-            }
+        match (&self.quoted_as_text, &self.quoted_unclearly) {
+            (Some(_), _) if !self.has_unquoted_number => return Ok(Kind::S),
+            (Some(cell), _) | (_, Some(cell)) => return Err(Doubt::Quoted(cell)),
+            (None, None) => {}
         }
         match self.misfits.get(kind.name()) {
             Some(cell) => Err(Doubt::Misfit(cell, kind)),
-            None => Ok(kind),
+            None => self.unless_downloaded(kind),
         }
+    }
+
+    /// A download tells only numbers from strings.
+    fn unless_downloaded(&self, kind: Kind) -> Result<Kind, Doubt<'_>> {
+        match &self.downloaded {
+            Some(cell) if kind != Kind::N => Err(Doubt::Downloaded(cell, kind)),
+            _ => Ok(kind),
+        }
+    }
+
+    /// The decimal mark that the form of the files suggests for all its unclear numbers.
+    pub(super) fn usual_mark(&self) -> Option<Decimal> {
+        (!self.has_unusual_mark).then_some(Decimal::Point)
     }
 
     /// The decimal mark that one of its cells needs.
@@ -232,12 +284,14 @@ impl Tally {
         given: Option<Decimal>,
         of_others: Option<Decimal>,
     ) -> Result<Decimal, Doubt<'_>> {
-        let Some(mark) = given.or(self.own_mark()) else {
-            return match &self.unclear {
-                Some(cell) => of_others.ok_or(Doubt::Unclear(cell)),
-                None => Ok(Decimal::Point),
-            };
+        let mark = match (given.or(self.own_mark()), &self.unclear) {
+            (Some(mark), _) => mark,
+            (None, Some(cell)) => of_others.ok_or(Doubt::Unclear(cell))?,
+            (None, None) => Decimal::Point,
         };
+        if let (Decimal::Comma, Some(cell)) = (mark, &self.exact_fraction) {
+            return Err(Doubt::Exact(cell));
+        }
         let misfit = match mark {
             Decimal::Point => &self.needs_comma,
             Decimal::Comma => &self.needs_point,
@@ -249,20 +303,27 @@ impl Tally {
     }
 }
 
-fn fits(cell: &str, kind: Kind) -> bool {
-    let item = value_of(cell, kind).map(|it| format!("{{\"a\":{it}}}"));
+/// Whether a cell is `null` or a placeholder.
+pub(super) fn is_missing(text: &str) -> bool {
+    let is = |word: &str| text.eq_ignore_ascii_case(word);
+    is("null") || PLACEHOLDERS.into_iter().any(is)
+}
+
+fn fits(cell: &Cell<'_>, kind: Kind) -> bool {
+    let item = value_of(cell.text, kind, cell.is_download).map(|it| format!("{{\"a\":{it}}}"));
     item.is_ok_and(|it| Item::parse(&it).is_ok())
 }
 
 /// The type of a cell that is no plain number. `None` for text.
-fn kind_of(cell: &str) -> Option<Kind> {
-    let kinds: &[Kind] = match cell.as_bytes() {
+fn kind_of(cell: &Cell<'_>) -> Option<Kind> {
+    let text = cell.text;
+    let kinds: &[Kind] = match text.as_bytes() {
         [b'[', ..] => &[Kind::L],
-        [b'{', ..] if cell.contains('"') => &[Kind::M, Kind::SS],
+        [b'{', ..] if text.contains('"') => &[Kind::M, Kind::SS],
         [b'{', ..] => &[Kind::M, Kind::NS],
-        _ if super::boolean(cell).is_some() => return Some(Kind::Bool),
-        _ if cell.parse::<Ipv4Addr>().is_ok() => return None,
-        _ => return number::is_formatted(cell).then_some(Kind::N),
+        _ if super::boolean(text).is_some() => return Some(Kind::Bool),
+        _ if text.parse::<Ipv4Addr>().is_ok() => return None,
+        _ => return number::is_formatted(text).then_some(Kind::N),
     };
     kinds.iter().copied().find(|kind| fits(cell, *kind))
 }

@@ -29,8 +29,13 @@ impl Layout {
         let likely = hint.unwrap_or_else(|| delimiter(start));
         let others = DELIMITERS.into_iter().filter(|_| hint.is_none());
         let candidates = [likely].into_iter().chain(others);
-        let found = candidates.filter_map(|it| Some((it, title_rows(rest, it, schema)?)));
-        let (delimiter, title_rows) = found.min_by_key(|it| it.1).unwrap_or((likely, 0));
+        let first_header = |min_names| {
+            let found = |it| Some((it, title_rows(rest, it, schema, min_names)?));
+            candidates.clone().filter_map(found).min_by_key(|it| it.1)
+        };
+        // A row with only the key's name may be a title.
+        let header = first_header(2).or_else(|| first_header(1));
+        let (delimiter, title_rows) = header.unwrap_or((likely, 0));
         Self {
             delimiter,
             has_hint: hint.is_some(),
@@ -40,7 +45,7 @@ impl Layout {
 }
 
 /// `None` without a header, or if a row above it looks like an item, which would be lost.
-fn title_rows(start: &[u8], delimiter: u8, schema: &Schema) -> Option<usize> {
+fn title_rows(start: &[u8], delimiter: u8, schema: &Schema, min_names: usize) -> Option<usize> {
     let mut builder = ReaderBuilder::new();
     builder.delimiter(delimiter).has_headers(false);
     let rows = builder
@@ -49,7 +54,9 @@ fn title_rows(start: &[u8], delimiter: u8, schema: &Schema) -> Option<usize> {
         .into_byte_records();
     let rows = rows.map_while(Result::ok).filter(|row| filled(row) > 0);
     let rows: Vec<_> = rows.take(MAX_TITLE_ROWS + 1).collect();
-    let is_header = |row: &ByteRecord| schema.keys.iter().all(|(key, _)| names(row, key));
+    let is_header = |row: &ByteRecord| {
+        filled(row) >= min_names && schema.keys.iter().all(|(key, _)| names(row, key))
+    };
     let position = rows.iter().position(is_header)?;
     let header = &rows[position];
     let is_title =

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use items::Kind;
 use serde_json::Value;
 
-use super::guess::{Cell, Doubt, QuotedNumbers, Quotes, Tally};
+use super::guess::{Cell, Doubt, QuotedNumbers, Quotes, Tally, is_missing};
 use super::number::Decimal;
 use super::{Csv, File, MAX_COLUMNS, shown};
 use crate::error::{Error, Problem};
@@ -40,11 +40,8 @@ pub struct Choices {
 #[derive(Default)]
 pub struct Survey {
     columns: BTreeMap<String, Surveyed>,
-    /// The decimal mark that the files' form suggests, if a program has written them.
-    usual_mark: Option<Decimal>,
     /// Spreadsheets write semicolons where the comma is the decimal mark.
     has_semicolons: bool,
-    has_download: bool,
     remarks: Vec<String>,
 }
 
@@ -69,10 +66,16 @@ impl Survey {
         let mut file = File::open(bytes, csv, schema)?;
         self.add_header(name, &file)?;
         let mut totals = None;
+        let mut quoted = if file.is_download {
+            QuotedNumbers::Unclear
+        } else {
+            QuotedNumbers::Numbers
+        };
         while let Some(line) = file.next_row()? {
             match file.cells() {
                 Ok(cells) => {
                     self.add_row(name, &file, &cells);
+                    quoted = quoted_numbers(quoted, &file, &cells);
                     totals = has_totals(&file, &cells).then_some(line);
                 }
                 Err(_) if line <= skipped => {}
@@ -83,6 +86,11 @@ impl Survey {
             let text = "the last row looks like totals: remove it. If it is an item, name the \
                         types of its numbers with --types";
             return Err(Problem::at(line, text));
+        }
+        for column in &file.columns {
+            if let Some(surveyed) = self.columns.get_mut(&column.name) {
+                surveyed.tally.end_file(quoted);
+            }
         }
         Ok(file.lines())
     }
@@ -104,12 +112,7 @@ impl Survey {
                 "{name}: line {line} names the columns, and the text above it is left out"
             ));
         }
-        let has_typed_headings = file.columns.iter().any(|it| it.has_typed_heading);
-        if file.is_download || has_typed_headings && file.layout.delimiter == b',' {
-            self.usual_mark = Some(Decimal::Point);
-        }
         self.has_semicolons |= file.layout.delimiter == b';';
-        self.has_download |= file.is_download;
         Ok(())
     }
 
@@ -125,8 +128,11 @@ impl Survey {
                     file: name,
                     line: file.start.line,
                     quotes: quotes(file, position, text),
+                    is_download: file.is_download,
+                    has_usual_point: file.is_download
+                        || column.has_typed_heading && file.layout.delimiter == b',',
                 };
-                surveyed.tally.add(&cell, file.is_download);
+                surveyed.tally.add(&cell);
             }
         }
     }
@@ -140,12 +146,11 @@ impl Survey {
     /// Decides all columns. `sample` has some of the table's items, in DynamoDB's JSON.
     pub fn choose(self, csv: &Csv, sample: &[Value]) -> Result<Choices, Error> {
         let mut choices = Choices::default();
-        let quoted = self.quoted_numbers();
         for (name, Surveyed { named, tally }) in &self.columns {
             let kind = match named {
                 Some(kind) => Ok(*kind),
                 None if tally.is_empty() => continue,
-                None => tally.kind(&kinds_in(sample, name), quoted),
+                None => tally.kind(&kinds_in(sample, name)),
             };
             let kind = kind.map_err(|doubt| refusal(name, &doubt))?;
             choices.kinds.insert(name.clone(), kind);
@@ -153,9 +158,11 @@ impl Survey {
         let is_number = |name: &String| choices.kinds.get(name) == Some(&Kind::N);
         let numbers: Vec<_> = self.columns.iter().filter(|it| is_number(it.0)).collect();
         let marks = numbers.iter().filter_map(|it| it.1.tally.own_mark());
-        let common = self.common_mark(&marks.collect::<Vec<_>>());
-        for (name, surveyed) in numbers {
-            let mark = surveyed.tally.mark(csv.decimal, common);
+        let marks: Vec<_> = marks.collect();
+        let common = self.common_mark(&marks);
+        for (name, Surveyed { tally, .. }) in numbers {
+            let usual = tally.usual_mark().filter(|_| marks.is_empty());
+            let mark = tally.mark(csv.decimal, common.or(usual));
             let mark = mark.map_err(|doubt| refusal(name, &doubt))?;
             choices.marks.insert(name.clone(), mark);
         }
@@ -165,22 +172,10 @@ impl Survey {
         Ok(choices)
     }
 
-    fn quoted_numbers(&self) -> QuotedNumbers {
-        if self.columns.values().any(|it| it.tally.has_unquoted_number) {
-            QuotedNumbers::Text
-        } else if self.has_download {
-            QuotedNumbers::Unclear
-        } else {
-            QuotedNumbers::Numbers
-        }
-    }
-
     /// The decimal mark on which all columns of numbers agree. Between semicolons, `1.2` may be a
     /// version or a day, so it decides only its own column.
     fn common_mark(&self, marks: &[Decimal]) -> Option<Decimal> {
-        let Some(&first) = marks.first() else {
-            return self.usual_mark.filter(|_| !self.has_semicolons);
-        };
+        let first = *marks.first()?;
         let is_odd = first == Decimal::Point && self.has_semicolons;
         (!is_odd && marks.iter().all(|it| *it == first)).then_some(first)
     }
@@ -218,6 +213,19 @@ fn has_totals(file: &File<'_>, cells: &[&str]) -> bool {
         && TOTALS.iter().any(|it| label.eq_ignore_ascii_case(it))
         && filled.clone().all(|(cell, _)| is_number(cell))
         && filled.any(|(_, column)| column.named.is_none())
+}
+
+/// What a file's quotes mean after one more row.
+fn quoted_numbers(mut quoted: QuotedNumbers, file: &File<'_>, cells: &[&str]) -> QuotedNumbers {
+    for (position, text) in cells.iter().map(|it| it.trim()).enumerate() {
+        if !text.is_empty() && quotes(file, position, text) == Quotes::Absent {
+            if quoted == QuotedNumbers::Text || !is_missing(text) {
+                return QuotedNumbers::Text;
+            }
+            quoted = QuotedNumbers::Unclear;
+        }
+    }
+    quoted
 }
 
 fn quotes(file: &File<'_>, position: usize, text: &str) -> Quotes {
@@ -274,6 +282,26 @@ fn refusal(column: &str, doubt: &Doubt<'_>) -> Error {
             (
                 cell,
                 format!("{problem}: {as_text} for text, or {as_number} for numbers"),
+            )
+        }
+        Doubt::Downloaded(cell, kind) => {
+            let problem = "has no clear type, because a download puts all but numbers in quotes";
+            let as_kind = naming(column, kind);
+            let or_set = if kind == Kind::L {
+                " (or SS, NS or BS for a set)"
+            } else {
+                ""
+            };
+            (
+                cell,
+                format!("{problem}: {as_kind}{or_set}, or {as_text} for text"),
+            )
+        }
+        Doubt::Exact(cell) => {
+            let problem = "has a download's decimal point, but the column has decimal commas";
+            (
+                cell,
+                format!("{problem}: import this file alone, without --decimal"),
             )
         }
         Doubt::Unclear(cell) => {

@@ -132,6 +132,13 @@ fn the_form_of_a_file_tells_its_header_its_decimal_mark_and_its_text() {
         ),
         ("id;c\ntotal;2\na;2", "t {id:{S:total},c:{N:2}}"),
         ("id (S),c (N)\na,1.299", "c:{N:1.299}"),
+        ("id (S),c (N)\na,\"1,299\"", "may have a fraction"),
+        ("id\nid;c\na;5", "t {id:{S:a},c:{N:5}}"),
+        ("id,\nin May,\nid,c\na,5", "t {id:{S:a},c:{N:5}}"),
+        ("id\na;5", "t {id:{S:a;5}}"),
+        ("\"id\",\"c\",\"d\"\n\"a\",\"10115\",TRUE", "c:{S:10115}"),
+        ("\"id\",\"c\"\n7,\"10115\"", "c:{S:10115}"),
+        ("\"id\",\"c\",\"d\"\n\"a\",\"5\",NULL", "is in quotes"),
         ("id,c\n7,1\n8,2,3", "line 3: the row has 3 cells"),
         ("id,it's $1\na,1\nb,x", r#"--types "it's "'$1:S'"#),
         ("id,\"c,d\"\na,1\nb,x", "give each heading a type"),
@@ -153,6 +160,77 @@ fn the_form_of_a_file_tells_its_header_its_decimal_mark_and_its_text() {
         ),
     ] {
         check(&import(&[text.as_bytes()], Csv::default(), &[]), expected);
+    }
+}
+
+/// A download of the console with one cell, in the column `c`.
+fn download(cell: &str) -> Vec<u8> {
+    format!("\u{feff}\"id\",\"c\"\r\n\"a\",{cell}\r\n").into()
+}
+
+#[test]
+fn a_download_gives_its_values_back_or_is_refused() {
+    let quoted = |text: &str| download(&format!("\"{}\"", text.replace('"', "\"\"")));
+    for (text, kind, expected) in [
+        ("true", None, "add --types c:BOOL, or add --types c:S"),
+        ("[1]", None, "c:L (or SS, NS or BS for a set)"),
+        ("{}", None, "add --types c:M, or"),
+        ("null", None, "add --types c:NULL, or"),
+        ("'+4930", None, "c:{S:+4930}"),
+        ("''=a;' -b;'c'-", None, "c:{S:'=a; -b;'c'-}"),
+        ("'+w==", Some(Kind::B), "c:{B:+w==}"),
+        ("1,299", Some(Kind::N), "may have a fraction"),
+        (
+            r#"{"t": {"$SS": ["a"]}}"#,
+            Some(Kind::M),
+            "c:{M:{t:{SS:[a]}}}",
+        ),
+        (
+            r#"[{"$B": "aGk="}, {"$NS": [1]}]"#,
+            Some(Kind::L),
+            "c:{L:[{B:aGk=},{NS:[1]}]}",
+        ),
+        (r#"{"$M": {"$B": 1}}"#, Some(Kind::M), "c:{M:{$B:{N:1}}}"),
+        (r#"[{"N": "1"}]"#, Some(Kind::L), "c:{L:[{M:{N:{S:1}}}]}"),
+        (r#"[{"N":"1"}]"#, Some(Kind::L), "c:{L:[{N:1}]}"),
+        (r#"[{"$SS": 1}]"#, Some(Kind::L), "`1` is no SS"),
+    ] {
+        let csv = kind.map_or_else(Csv::default, |kind| typed("c", kind));
+        check(&import(&[&quoted(text)], csv, &[]), expected);
+    }
+    let sample = [json!({"c": {"BOOL": false}})];
+    check(
+        &import(&[&quoted("true")], Csv::default(), &sample),
+        "c:{BOOL:true}",
+    );
+    let heading = "\u{feff}\"id\",\"'@c\"\r\n\"a\",1\r\n".as_bytes();
+    check(&import(&[heading], Csv::default(), &[]), ",@c:{N:1}");
+    check(
+        &import(&[&column(&["'+4930"])], Csv::default(), &[]),
+        "c:{S:'+4930}",
+    );
+}
+
+#[test]
+fn the_form_of_one_file_says_nothing_about_another() {
+    for (first, second, expected) in [
+        (
+            &download("1.299")[..],
+            "id;c\nb;2,5",
+            "a download's decimal point",
+        ),
+        (&download("2.5")[..], "id;c\nb;1.299", "may have a fraction"),
+        (b"id (S),d (N)\na,1", "id,c\nb,1.299", "may have a fraction"),
+        (
+            b"\"id\",\"d\"\n\"a\",1",
+            "\"id\",\"c\"\n\"b\",\"5\"",
+            "c:{N:5}",
+        ),
+    ] {
+        check(
+            &import(&[first, second.as_bytes()], Csv::default(), &[]),
+            expected,
+        );
     }
 }
 

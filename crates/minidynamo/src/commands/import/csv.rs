@@ -26,7 +26,7 @@ pub struct Flags {
     /// The decimal mark of a CSV's numbers: point or comma [default: what its cells show]
     #[arg(long, value_name = "MARK", value_parser = decimal)]
     decimal: Option<Decimal>,
-    /// The encoding of a CSV that has no byte order mark, like windows-1252 [default: utf-8]
+    /// The encoding of all CSV files without a byte order mark, like windows-1252 [default: utf-8]
     #[arg(long, value_name = "NAME", value_parser = encoding)]
     encoding: Option<&'static Encoding>,
 }

@@ -31,6 +31,7 @@ async function plainJsonLosesNothing(page, allTypes) {
 async function csvHasNoFormulas(page) {
   const cells = [
     [{ S: "=1+1" }, `"'=1+1"`],
+    [{ S: "'+1" }, `"''+1"`],
     [{ S: " @a" }, `"' @a"`],
     [{ S: "a;+1\t-1\n=1" }, `"a;'+1\t'-1\n'=1"`],
     [{ S: 'a-b,"c"' }, '"a-b,""c"""'],
@@ -109,6 +110,10 @@ async function importedFilesAreReadExactlyOrRefused(page, allTypes) {
     [withSize(409_600), [{ ...a, v: { S: "x".repeat(409_593) } }]],
     ['id;n;zip;text\r\na;1;007;"x;""y""\nz"\r\n;;;\r\nb;2;;', [{ ...a, zip: { S: "007" }, text: { S: 'x;"y"\nz' } }, b]],
     ["id (S)\tn (N)\tok (BOOL)\na\t1\tTRUE\n", [{ ...a, ok: { BOOL: true } }]],
+    [`\uFEFF"id","n","'@v"\r\n"a",1,"'+49;''-1"\r\n`, [{ ...a, "@v": { S: "+49;'-1" } }]],
+    ['\uFEFF"id","n","v"\r\n"a",1,1234567890123456789\r\n', [{ ...a, v: { N: "1234567890123456789" } }]],
+    ['"id","n","v"\n"a",1,1234567890123456789', [{ ...a, v: { S: "1234567890123456789" } }]],
+    ["id;n;v\na;1;2\nSumme;1;2", /Line 3: The last row looks like totals/],
     [" \n", /has no items/],
     [lines.slice(0, -1), /Line 3: This \{ is not closed/],
     [`${lines}\nthe end`, /Line 4: An item is an object/],
@@ -163,9 +168,25 @@ async function anAmbiguousColumnGetsNoType(page) {
   ];
   const found = await page.evaluate(async (cases) => {
     const { guessType } = await import("/import/guess.js");
-    return cases.map(([texts, known]) => guessType(texts.map((text) => ({ text, isQuoted: false })), false, known ?? undefined).type);
+    return cases.map(([texts, known]) => guessType(texts.map((text) => ({ text, isQuoted: false })), { quotesText: false, isDownload: false }, known ?? undefined).type);
   }, cases);
   assert.deepEqual(found, cases.map(([, , type]) => type));
+
+  const files = [
+    ["id;price\na;1.299", ""],
+    ["id (S);c (N)\na;1.299", ""],
+    ["id (S),c (N)\na,1.299", "N"],
+    ['"id","c","d"\n"a","5",NULL', ""],
+    ['\uFEFF"id","c"\r\n"a","true"\r\n', ""],
+    ["id\nid;c\na;5", "Line 2 seems to name the columns. Remove the text above it."],
+  ];
+  const types = await page.evaluate(async (files) => {
+    const { readCsv } = await import("/import/csv.js");
+    const keyTypes = new Map([["id", "S"], ["price", "N"]]);
+    const typeIn = async (text) => readCsv(text.trimStart(), text.startsWith("\uFEFF"), ["id"], keyTypes, []).columns[1].type;
+    return Promise.all(files.map(([text]) => typeIn(text).catch((error) => error.message)));
+  }, files);
+  assert.deepEqual(types, files.map(([, type]) => type));
 }
 
 async function aShellGetsTheWordsOfACommand(page) {
