@@ -114,7 +114,9 @@ impl<'a> File<'a> {
             file.has_quoted_headings = (0..file.row.len()).all(|it| file.start.is_quoted(it));
             let has_blank = |it| file.row[it].starts_with(b" ") && !file.start.is_quoted(it);
             file.is_padded = (1..file.row.len()).all(has_blank);
+            let has_type = |it| str::from_utf8(it).ok().and_then(with_type).is_some();
             file.is_download = file.has_quoted_headings
+                && !file.row.iter().all(has_type)
                 && raw.starts_with(texts::BOM)
                 && file.layout.delimiter == b','
                 && start.windows(3).any(|it| it == b"\"\r\n");

@@ -91,7 +91,7 @@ function itemOf({ cells }, columns) {
 function looksDownloaded(text) {
   if (!text.includes('"\r\n') || headingsOf(text, ",").length === 0) return false;
   const [header] = rowsOf(text, ",");
-  return header.cells.every((it) => it.isQuoted);
+  return header.cells.every((it) => it.isQuoted) && !header.cells.every((it) => TYPED_HEADING.test(it.text));
 }
 
 /**

@@ -205,6 +205,8 @@ fn a_download_gives_its_values_back_or_is_refused() {
     );
     let heading = "\u{feff}\"id\",\"'@c\"\r\n\"a\",1\r\n".as_bytes();
     check(&import(&[heading], Csv::default(), &[]), ",@c:{N:1}");
+    let no_download = "\u{feff}\"id (S)\",\"c (S)\"\r\n\"a\",\"'+1\"\r\n".as_bytes();
+    check(&import(&[no_download], Csv::default(), &[]), "c:{S:'+1}");
     check(
         &import(&[&column(&["'+4930"])], Csv::default(), &[]),
         "c:{S:'+4930}",
