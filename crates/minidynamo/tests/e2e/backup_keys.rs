@@ -272,15 +272,11 @@ async fn an_old_file_of_keys_restores_an_older_state_only_on_request_and_that_st
     fs::rename(&keys, &safe_copy).unwrap();
     eventually("the router has the new key", WITHIN, || async {
         let output = cli.run(&everything).await;
-        assert!(
-            output.code != 0 && output.stderr.contains(incomplete),
-            "{output:?}"
-        );
-        output
-            .stderr
-            .contains("the store has a later state")
-            .then_some(())
-            .ok_or(output.stderr)
+        // A run during which the key arrives fails too, but says only that it has lacked the key.
+        assert_ne!(output.code, 0, "{output:?}");
+        let said = output.stderr;
+        let has_key = said.contains(incomplete) && said.contains("the store has a later state");
+        has_key.then_some(()).ok_or(said)
     })
     .await;
     ok(&cli, "delete-table people --yes").await;
