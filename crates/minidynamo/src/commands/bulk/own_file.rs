@@ -1,7 +1,7 @@
 //! A file that a plan writes for the user, and replaces if the plan goes on.
 //!
 //! The plan's record gets a file's path and digest before the file gets its name. So a later run knows
-//! its own file, also after a kill. It replaces no other one, and none that somebody has changed.
+//! its own file, also after a kill. It replaces no other one, and none that the user has changed.
 
 use std::ffi::OsString;
 use std::fs::{self, File};

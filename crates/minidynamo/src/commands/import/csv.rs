@@ -95,7 +95,8 @@ pub(super) async fn choose_types(
         }
         described => Schema::of(&described?),
     };
-    let (given, skip) = (csv.clone(), options.skip);
+    let given = csv.clone();
+    let skip = options.skip;
     let reading = tokio::task::spawn_blocking(move || {
         input.copy_pipes()?;
         let survey = input.survey(&given, &schema, skip)?;

@@ -48,8 +48,12 @@ impl Plain {
         table: &str,
         condition: Condition,
     ) -> Result<(), Failure> {
-        let (key, value) = (self.key, self.value);
-        match self.expires {
+        let Self {
+            key,
+            value,
+            expires,
+        } = self;
+        match expires {
             Some(at) => client.put_expiring(table, key, value, condition, at).await,
             None => client.put_if(table, key, value, condition).await,
         }?;

@@ -126,7 +126,8 @@ impl Import<'_> {
         ledger: &mut Ledger,
         show: &dyn Fn(usize),
     ) -> Result<(), Failure> {
-        let (mut schemas, skip) = (HashMap::new(), self.done);
+        let mut schemas = HashMap::new();
+        let skip = self.done;
         let mut events = batches::read(Arc::clone(input), options.clone())?;
         while let Some(event) = events.recv().await {
             match event {
@@ -231,7 +232,8 @@ impl Import<'_> {
         let Some(repeats) = repeats else {
             return Ok(());
         };
-        let (example, items) = (repeats.example, super::count(repeats.count));
+        let example = repeats.example;
+        let items = super::count(repeats.count);
         if are_accepted {
             let warning = format!("{example}. Later items have replaced {items} in all");
             self.warnings.push(warning);

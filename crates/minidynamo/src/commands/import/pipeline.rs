@@ -186,7 +186,8 @@ impl<'a> Import<'a> {
         reading: &mut Reading,
         show: &dyn Fn(usize),
     ) -> Result<(), Failure> {
-        let (client, skip) = (self.client, self.done);
+        let client = self.client;
+        let skip = self.done;
         let mut events = batches::read(input, options)?;
         // In order, so that everything before the first failure is imported.
         let (mut writes, mut running) = (FuturesOrdered::new(), Running::default());
@@ -245,7 +246,9 @@ impl<'a> Import<'a> {
         &self,
         batch: Batch,
     ) -> impl Future<Output = Result<(Batch, usize), Failure>> + use<'a> {
-        let (client, is_dry, existing) = (self.client, self.is_dry, self.existing);
+        let client = self.client;
+        let is_dry = self.is_dry;
+        let existing = self.existing;
         let table = self.tables.get(&batch.table);
         let cannot_compare = table.map_or_else(Arc::default, |it| Arc::clone(&it.cannot_compare));
         let keys = table.into_iter().flat_map(|table| &table.schema.keys);

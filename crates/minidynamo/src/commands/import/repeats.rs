@@ -148,7 +148,8 @@ impl Ledger {
         let Some((number, next, count)) = first.optional()? else {
             return Ok(None);
         };
-        let (earlier, later) = (self.item(number)?, self.item(next)?);
+        let earlier = self.item(number)?;
+        let later = self.item(next)?;
         let example = format!(
             "{}: the key {} of table {} is also in {}, with other content",
             later.place,
@@ -258,7 +259,8 @@ mod tests {
     fn a_key_with_other_content_is_found_and_only_its_last_item_is_kept() {
         let folder = tempfile::tempdir().unwrap();
         let paths = ["a", "b"].map(|name| folder.path().join(name));
-        let (one, other) = (r#"{"id":1,"v":1}"#, r#"{"id":1.0,"v":2}"#);
+        let one = r#"{"id":1,"v":1}"#;
+        let other = r#"{"id":1.0,"v":2}"#;
         let both = format!("{one}\n{other}");
         for (texts, are_seeds, differing, kept) in [
             ([one, r#"{"id":2}"#], false, None, 2),

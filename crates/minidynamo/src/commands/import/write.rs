@@ -151,7 +151,8 @@ impl Writer<'_> {
 
     /// `--keep-existing` without a comparison. Returns the entries whose keys were taken.
     async fn put_absent<'e>(&self, entries: &'e [Entry]) -> Result<Vec<&'e Entry>, Failure> {
-        let (table, names) = (Value::from(self.table), json!({ "#k": self.keys.first() }));
+        let table = Value::from(self.table);
+        let names = json!({ "#k": self.keys.first() });
         let mut skipped = Vec::new();
         for entry in entries {
             let request = format!(
@@ -218,7 +219,8 @@ impl Writer<'_> {
         let key: Map<String, Value> = key
             .filter_map(|it| Some((it.clone(), value(it)?)))
             .collect();
-        let (table, key) = (self.table, Value::from(key));
+        let table = self.table;
+        let key = Value::from(key);
         let message = format!("table {table} already has another item with the key {key}");
         located(&entry.place, Failure::of(Reason::ConditionFailed, message))
     }

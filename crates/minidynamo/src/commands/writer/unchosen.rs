@@ -1,4 +1,4 @@
-//! The lines for which nobody has said what to undo.
+//! The lines for which the user has not said what to undo.
 //!
 //! A line has all writes of its period, the good ones too. If all lines differ in the same single
 //! path, that path is the mistake. Otherwise only the user knows. Inserts count as one path, and so
