@@ -3,12 +3,13 @@
 //! | host | process |
 //! |---|---|
 //! | 1, 2, 3, … | data nodes; each has its own disks, which outlive its processes |
-//! | 101, 102, … | routers; they follow the nodes if there are more than 100 |
+//! | 101, 102, … | routers; they follow the nodes if there are more than 100. Paired ones run on the last nodes' hosts instead |
 //! | 200 | all clients |
 //! | 201 | an operator, only at times: changes ZooKeeper's records or uses the operator commands |
 
 mod commands;
 mod operator;
+mod processes;
 mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,24 +19,24 @@ use std::time::Duration;
 use coordination::simulated::Ensemble;
 use coordination::{Connect, tree};
 use datanode::Tuning;
-use environment::Environment;
+use environment::{Environment, Limits};
 use locks::Mutex;
 use model::{NodeId, ShardId, Table, TableState, split};
 use storage::disk::SimDisk;
 
 use self::settings::{bounds, log_options, timing, tuning};
 use crate::STEP_MICROS;
-use crate::addresses::{DYNAMODB_PORT, PORT, grpc_address, zone_of};
+use crate::addresses::grpc_address;
 use crate::archives::{Auditor, SharedJournal};
 use crate::backup_keys::KeyFiles;
 use crate::backup_store::SimulatedStore;
 use crate::disks::{Death, NodeDisks};
 use crate::drill::Collector;
 use crate::functions::SimulatedFunctions;
-use crate::host::{Exit, Host, STOPPED};
+use crate::host::{Exit, Host};
 use crate::invariants::{CutOnlyWhenShort, Disks, FoundLog, Invariants, Rest};
 use crate::network::{HostId, Regions, SimulatedNetwork};
-use crate::probe::{Leaders, Probe, Tamper};
+use crate::probe::{Leaders, Tamper};
 use crate::reports::Witness;
 use crate::rng::Rng;
 use crate::scenario::{Drill, Scenario};
@@ -69,13 +70,14 @@ pub enum Command {
     RecoverAndSplit { shard: u32 },
 }
 
-/// For each process, a function that returns its number of unanswered operations.
-type InFlight = Arc<Mutex<BTreeMap<HostId, Box<dyn Fn() -> usize + Send>>>>;
+/// For each part of each process, a function that returns its number of unanswered operations.
+type InFlight = Arc<Mutex<BTreeMap<HostId, Vec<Box<dyn Fn() -> usize + Send>>>>>;
 
 pub struct Cluster {
     seed: u64,
     tuning: Tuning,
     timing: router::Timing,
+    limits: Limits,
     now: TrueTime,
     pub network: SimulatedNetwork,
     /// The simulated ZooKeeper.
@@ -105,6 +107,7 @@ pub struct Cluster {
     pub trace: Trace,
     hosts: BTreeMap<HostId, Host>,
     disks: BTreeMap<HostId, NodeDisks>,
+    routers: BTreeSet<HostId>,
     /// Replicas whose node has lost its log. They may no longer take part in their groups.
     without_log: BTreeSet<(HostId, ShardId)>,
     has_harmed_log: bool,
@@ -124,12 +127,13 @@ impl Cluster {
         let mut rng = Rng::new(seed, "cluster");
         let trace = Trace::default();
         let node_hosts: Vec<HostId> = (1..=scenario.nodes).map(HostId).collect();
-        let others = (1..=scenario.routers)
-            .map(|router| HostId(scenario.nodes.max(100) + router))
-            .chain([CLIENTS, OPERATOR]);
-        let hosts = node_hosts.iter().copied().chain(others);
+        let routers = hosts_of_routers(scenario);
+        let mut hosts = BTreeSet::from([CLIENTS, OPERATOR]);
+        hosts.extend(&node_hosts);
+        hosts.extend(&routers);
         let limits = settings::limits(seed, scenario);
         let hosts = hosts
+            .into_iter()
             .map(|id| (id, Host::new(id, limits, rng.split())))
             .collect();
         let disks = node_hosts
@@ -172,6 +176,7 @@ impl Cluster {
             journal,
             tuning: tuning(seed, scenario),
             timing: timing(scenario),
+            limits,
             now,
             network,
             ensemble: Ensemble::new(seed, settings::ensemble(regions)),
@@ -181,6 +186,7 @@ impl Cluster {
             trace,
             hosts,
             disks,
+            routers,
             without_log: BTreeSet::new(),
             processes: BTreeMap::new(),
             has_harmed_log: false,
@@ -236,14 +242,19 @@ impl Cluster {
 
     /// The hosts of the routers.
     pub fn routers(&self) -> Vec<HostId> {
-        let hosts = self.hosts.keys().copied();
-        hosts
-            .filter(|host| ![CLIENTS, OPERATOR].contains(host) && !self.disks.contains_key(host))
-            .collect()
+        self.routers.iter().copied().collect()
     }
 
+    /// The hosts with a data node, a router or both.
     pub fn servers(&self) -> Vec<HostId> {
-        [self.nodes(), self.routers()].concat()
+        let mut servers = self.nodes();
+        servers.extend(self.routers.iter().filter(|it| !self.is_paired(**it)));
+        servers
+    }
+
+    /// Whether a host's process is a data node and a router.
+    pub fn is_paired(&self, host: HostId) -> bool {
+        self.disks.contains_key(&host) && self.routers.contains(&host)
     }
 
     /// Whether a process runs on a host and is not paused.
@@ -269,101 +280,6 @@ impl Cluster {
     /// Adds a message to the trace.
     pub fn say(&self, what: impl FnOnce() -> String) {
         self.trace.say(self.now_micros(), what);
-    }
-
-    /// Starts a host's process (data node or router) if none runs there.
-    pub fn start(&mut self, host: HostId) {
-        if self.is_up(host) || host == OPERATOR {
-            return;
-        }
-        if self.disks.contains_key(&host) {
-            self.start_node(host);
-        } else {
-            self.start_router(host);
-        }
-    }
-
-    fn start_node(&mut self, id: HostId) {
-        let process = self.new_process(id);
-        let coordination = self.ensemble.client(u64::from(id.0), process);
-        let witness = self.witness();
-        let (Some(host), Some(disks)) = (self.hosts.get_mut(&id), self.disks.get(&id)) else {
-            return;
-        };
-        let probe = Probe::new(
-            id,
-            process,
-            disks.clone(),
-            self.invariants.clone(),
-            self.tamper.clone(),
-            self.leaders.clone(),
-        );
-        let (storage, is_large) = (Arc::new(disks.clone()), self.is_large);
-        let region = self.regions.and(id.region());
-        // Whether a node that is asked to end waits while shards need it.
-        let waits = matches!(self.drill, Some(Drill::Stopping | Drill::SickStops));
-        let (tuning, in_flight) = (self.tuning.clone(), self.in_flight.clone());
-        host.start(&self.network, move |environment, exit| {
-            let mut options = datanode::Options::new(coordination, "/data".into(), id.at(PORT));
-            options.tuning = tuning;
-            // A node may have another number of workers after each restart.
-            options.tuning.workers = [1, 1, 2, 3][process as usize % 4];
-            options.log = log_options();
-            options.min_free_bytes = Some(0);
-            options.environment = environment;
-            options.storage = storage;
-            options.zone = region.map(|it| format!("region-{it}"));
-            if is_large {
-                settings::join_large_cluster(&mut options, zone_of(id));
-            } else {
-                options.probe = Some(Arc::new(probe));
-            }
-            run_node(options, (id, witness), waits, exit, move |count| {
-                in_flight.lock().insert(id, count);
-            })
-        });
-    }
-
-    fn start_router(&mut self, id: HostId) {
-        let process = self.new_process(id);
-        let coordination = self.ensemble.client(u64::from(id.0), process);
-        let Some(host) = self.hosts.get_mut(&id) else {
-            return;
-        };
-        let shard_age = self.shard_age;
-        let (timing, in_flight) = (self.timing.clone(), self.in_flight.clone());
-        let (backup_store, has_jobs) = (self.backup_store.clone(), self.has_jobs);
-        let backup_keys = self.backup_keys.as_mut().map(|it| it.of(id));
-        let accept_plain_until = self
-            .backup_keys
-            .as_ref()
-            .and_then(KeyFiles::accept_plain_until);
-        let has_only_copy = self.fewest_replicas == Some(1);
-        let (split_bytes, functions) = (self.split_bytes, self.functions.clone());
-        let collector = self.collector.clone();
-        let widens = self.drill == Some(Drill::Widening);
-        let by_load = widens.then(|| crate::drill::split_by_load(self.is_large));
-        host.start(&self.network, move |environment, exit| {
-            let mut options = router::Options::new(coordination, id.at(PORT));
-            options.timing = timing;
-            options.split_bytes = split_bytes;
-            options.split_by_load = by_load.unwrap_or(options.split_by_load);
-            options.backup_store = backup_store.map(|store| store as _);
-            options.backup_keys = backup_keys.unwrap_or_default();
-            options.accept_plain_until = accept_plain_until;
-            options.functions = functions.map(|it| it as _).or(collector.map(|it| it as _));
-            options.environment = environment;
-            options.fresh_index_reads = true;
-            options.stream_shard_age = shard_age.unwrap_or_default();
-            options.allow_single_replica = has_only_copy;
-            options.dynamodb = Some(router::DynamoDb::new(id.at(DYNAMODB_PORT)));
-            if has_jobs {
-                settings::allow_jobs(&mut options);
-            }
-            run_router(options, exit, move |count| {
-                in_flight.lock().insert(id, count);
-            })
-        });
     }
 
     pub fn start_clients<F>(&mut self, main: impl FnOnce(Environment) -> F)
@@ -609,7 +525,9 @@ impl Cluster {
     /// A process with unanswered operations, and their number.
     pub fn in_flight(&self) -> Option<(HostId, usize)> {
         let in_flight = self.in_flight.lock();
-        let mut counts = in_flight.iter().map(|(&host, count)| (host, count()));
+        let mut counts = in_flight
+            .iter()
+            .map(|(&host, parts)| (host, parts.iter().map(|count| count()).sum()));
         counts.find(|(_, count)| *count > 0)
     }
 
@@ -738,51 +656,11 @@ impl Cluster {
     }
 }
 
-async fn run_node(
-    options: datanode::Options,
-    (host, witness): (HostId, Witness),
-    waits: bool,
-    exit: Exit,
-    show: impl FnOnce(Box<dyn Fn() -> usize + Send>) + Send,
-) {
-    let missing = witness.missing();
-    let service = match datanode::start(options).await {
-        Ok(service) => service,
-        Err(error) => {
-            witness.check_failed_start(host, &error);
-            return exit.with(error.to_string());
-        }
-    };
-    show(Box::new(service.in_flight()));
-    let may_stop = async {
-        exit.asked().await;
-        if waits {
-            service.until_spare().await;
-        }
-    };
-    tokio::select! {
-        biased;
-        reason = service.failed() => return exit.with(reason),
-        () = may_stop => {}
-        never = witness.check_catch_up(host, &service, missing) => match never {},
-    }
-    service.announce_stop();
-    service.shutdown().await;
-    exit.with(STOPPED);
-}
-
-async fn run_router(
-    options: router::Options,
-    exit: Exit,
-    show: impl FnOnce(Box<dyn Fn() -> usize + Send>) + Send,
-) {
-    match router::start(options).await {
-        Ok(service) => {
-            show(Box::new(service.in_flight()));
-            exit.asked().await;
-            service.shutdown().await;
-            exit.with(STOPPED);
-        }
-        Err(error) => exit.with(error.to_string()),
-    }
+/// Routers that find no node to pair with run alone. The first node is the last to get one, because
+/// some faults are aimed at its clock.
+fn hosts_of_routers(scenario: &Scenario) -> BTreeSet<HostId> {
+    let nodes = (1..=scenario.nodes).rev().filter(|_| scenario.is_paired);
+    let alone = scenario.nodes.max(100) + 1..CLIENTS.0;
+    let hosts = nodes.chain(alone).map(HostId);
+    hosts.take(scenario.routers.into()).collect()
 }

@@ -71,7 +71,7 @@ kinds! {
     CutBothWays = "two-way cut",
     /// A node receives nothing, not even from ZooKeeper.
     CutOffNode = "node cut off",
-    /// A node receives messages of routers, but not of other nodes.
+    /// A node receives nothing from the hosts of other nodes, but still from routers that run alone.
     CutNodeFromNodes = "node cut from nodes",
     /// No node receives messages of other nodes.
     CutMajority = "majority cut",

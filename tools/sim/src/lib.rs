@@ -23,7 +23,7 @@
 //! | a backup store that is slow, fails and lands writes late | [`backup_store`] |
 //! | the routers' files of backup keys | [`backup_keys`] |
 //! | functions of triggers that fail and hang | [`functions`] |
-//! | the whole cluster | [`cluster`] |
+//! | the whole cluster, with processes that are a data node, a router or both | [`cluster`] |
 //! | faults and their timing | [`nemesis`], [`scenario`] |
 //! | the clients' operations and their outcomes | [`workload`], crate `history` |
 //! | invariants | [`invariants`], [`archives`], [`reports`], crate `history` |

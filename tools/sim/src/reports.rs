@@ -23,7 +23,7 @@ use storage::meta::ReplicaState;
 use storage::state::StateStore as _;
 use tokio::time::{sleep, timeout};
 
-use crate::addresses::PORT;
+use crate::addresses::NODE_PORT;
 use crate::disks::NodeDisks;
 use crate::invariants::{Invariants, records};
 use crate::network::HostId;
@@ -67,7 +67,7 @@ impl Witness {
             let mut hosts = self.disks.keys().copied();
             Some((
                 id,
-                hosts.find(|it| it.at(PORT).to_string() == member.address)?,
+                hosts.find(|it| it.at(NODE_PORT).to_string() == member.address)?,
             ))
         });
         hosts.collect()

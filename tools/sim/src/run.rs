@@ -88,6 +88,7 @@ const LOOK_AT_TABLES: u64 = 50_000;
 /// numbers before.
 pub fn run(seed: u64, scenario: &Scenario, print: bool) -> Report {
     panics::keep();
+    let scenario = &scenario.clone().drawn(seed);
     let mut run = Run::new(seed, scenario, print);
     let result = if let Some(drill) = scenario.drill {
         run.scripted(drill)
@@ -114,6 +115,9 @@ impl<'a> Run<'a> {
         let cluster = Cluster::new(seed, scenario);
         if print {
             cluster.trace.print();
+        }
+        if scenario.is_paired {
+            cluster.say(|| format!("the routers run on {:?}", cluster.routers()));
         }
         let record = Record::new(
             cluster.time(),

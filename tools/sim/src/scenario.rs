@@ -7,6 +7,7 @@ mod features;
 mod jobs;
 mod large;
 mod neighbours;
+mod paired;
 mod regions;
 mod replication;
 mod splits;
@@ -21,7 +22,12 @@ pub use self::drills::Drill;
 use crate::backup_keys::Beginning;
 use crate::fault::Kind;
 use crate::network::Regions;
+use crate::rng::Rng;
 use crate::workload::{Churn, Transactions, WorkTable, Workload};
+
+/// Lower seeds pair no routers by chance. Searches for mutants use them, and many mutants need a
+/// router that outlives a node, or still reaches one that is cut off from the others.
+const FIRST_PAIRED_SEED: u64 = 1_000;
 
 #[derive(Debug, Clone)]
 pub struct Scenario {
@@ -33,6 +39,8 @@ pub struct Scenario {
     pub nodes: u8,
     /// The number of routers.
     pub routers: u8,
+    /// Each router shares the process of a data node, as far as there are nodes.
+    pub is_paired: bool,
     /// `None`: all servers are near each other.
     pub regions: Option<Regions>,
     pub workload: Workload,
@@ -73,6 +81,29 @@ impl Scenario {
     /// course instead of random faults.
     pub fn is_large(&self) -> bool {
         self.nodes >= 100
+    }
+
+    /// Whether some clients must be served in a fixed time.
+    pub fn is_timed(&self) -> bool {
+        let work = &self.workload;
+        work.pulses
+            || work.longest_write.is_some()
+            || work.index_lookups > 0.0
+            || work.purged_items > 0
+            || work.neighbours
+            || work.course.is_some()
+            || self.drill.is_some()
+            || self.is_large()
+    }
+
+    /// Pairs the routers in half of the seeds. Timed clients count on their routers, so these must not
+    /// get the faults of nodes.
+    #[must_use]
+    pub fn drawn(mut self, seed: u64) -> Self {
+        if seed >= FIRST_PAIRED_SEED && !self.is_timed() {
+            self.is_paired |= Rng::new(seed, "pairs").chance(0.5);
+        }
+        self
     }
 
     /// How long shards may refuse writes after the last fault because of clock faults, in
@@ -189,6 +220,7 @@ pub fn all() -> Vec<Scenario> {
         drills::sick_disks(),
         drills::sick_stops(),
         drills::widening(),
+        paired::servers(),
         large::hundred_nodes(),
         large::hundred_nodes_busy(),
     ]
@@ -213,6 +245,7 @@ fn base(name: &'static str, about: &'static str) -> Scenario {
         about,
         nodes: 3,
         routers: 2,
+        is_paired: false,
         regions: None,
         drill: None,
         workload: Workload {
@@ -381,4 +414,25 @@ pub fn short() -> Vec<Scenario> {
 pub fn of_seed(seed: u64) -> Scenario {
     let mut short = short();
     short.swap_remove((seed % short.len() as u64) as usize)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn half_of_the_later_seeds_pair_routers_unless_clients_are_timed() {
+        let paired = |name, from: u64| {
+            let scenario = named(name).unwrap();
+            let seeds = from..from + 1_000;
+            seeds
+                .filter(|&it| scenario.clone().drawn(it).is_paired)
+                .count()
+        };
+        assert_eq!(paired("cuts", 0), 0);
+        assert!((400..600).contains(&paired("cuts", 1_000)));
+        assert_eq!(paired("one-node", 1_000), 0);
+        assert_eq!(paired("servers", 0), 1_000);
+        assert_eq!(paired("servers", 1_000), 1_000);
+    }
 }

@@ -49,7 +49,7 @@ fn a_page_that_a_follower_relays_is_sent_once() {
 }
 
 /// Together these scenarios use all simulated parts: creation and deletion of tables, ZooKeeper
-/// faults, failing disks, lost ledger entries, and distant routers.
+/// faults, failing disks, lost ledger entries, distant routers, and direct calls.
 #[test]
 #[ignore = "needs the optimised build of scripts/simulate"]
 fn the_same_seed_gives_the_same_trace() {
@@ -63,6 +63,7 @@ fn the_same_seed_gives_the_same_trace() {
         "indexes",
         "backup-races",
         "splits",
+        "servers",
     ];
     let digests = each(&scenarios, |scenario| {
         let (first, second) = (report("7", scenario), report("7", scenario));

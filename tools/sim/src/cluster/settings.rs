@@ -66,15 +66,9 @@ fn catch_up_bytes(seed: u64, scenario: &Scenario) -> u64 {
 /// puts run at a time, so that a few clients form queues. Some seeds of each scenario have them,
 /// unless its clients must be served in a fixed time.
 pub(super) fn limits(seed: u64, scenario: &Scenario) -> Limits {
-    let (work, mut limits) = (&scenario.workload, Limits::for_cores(2));
-    let is_timed = work.pulses
-        || work.longest_write.is_some()
-        || work.index_lookups > 0.0
-        || work.purged_items > 0
-        || work.course.is_some()
-        || scenario.drill.is_some()
-        || scenario.is_large();
-    if work.neighbours || !is_timed && Rng::new(seed, "limits").chance(0.125) {
+    let mut limits = Limits::for_cores(2);
+    let is_drawn = !scenario.is_timed() && Rng::new(seed, "limits").chance(0.125);
+    if scenario.workload.neighbours || is_drawn {
         limits.wave = 200;
         limits.window = limits.wave;
         limits.patience = Duration::from_secs(1);

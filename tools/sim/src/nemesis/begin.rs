@@ -184,10 +184,10 @@ impl Nemesis {
                 self.clock(cluster, kind, at.any)
             }
             Kind::ClockLeap | Kind::NodeHour | Kind::NodeBehind => {
-                self.clock(cluster, kind, at.node)
+                self.clock_of_node(cluster, kind, at.node)
             }
             Kind::RouterHour => self.clock(cluster, kind, at.router),
-            Kind::FirstNodeDay => self.clock(cluster, kind, cluster.nodes()[0]),
+            Kind::FirstNodeDay => self.clock_of_node(cluster, kind, cluster.nodes()[0]),
             Kind::IndexOutage => self.index_outage(cluster),
             Kind::CutCoordination => self.cut_coordination(cluster, at.server, 100, 10_000),
             Kind::CutCoordinationWidely => {
@@ -496,6 +496,12 @@ impl Nemesis {
             _ => {}
         }
         true
+    }
+
+    /// Spares paired nodes. A router whose clock is so far off forgets tokens (decision 24), which only
+    /// the scenarios with [`Kind::RouterHour`] allow for.
+    fn clock_of_node(&mut self, cluster: &mut Cluster, kind: Kind, node: HostId) -> bool {
+        !cluster.is_paired(node) && self.clock(cluster, kind, node)
     }
 
     fn clock(&mut self, cluster: &mut Cluster, kind: Kind, host: HostId) -> bool {

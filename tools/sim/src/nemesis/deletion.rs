@@ -133,7 +133,7 @@ impl Deletion {
         let apart: Vec<_> = match controller {
             Some(&controller) if rng.chance(0.5) => hosts
                 .iter()
-                .filter(|host| **host != router)
+                .filter(|host| ![router, controller].contains(host))
                 .flat_map(|host| [(*host, controller), (controller, *host)])
                 .collect(),
             _ => Vec::new(),
