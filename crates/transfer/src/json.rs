@@ -23,27 +23,56 @@ impl End {
     /// The length of the value with which `bytes` begin. If they don't have all of it, call this
     /// again with more.
     pub(crate) fn find(&mut self, bytes: &[u8]) -> Option<usize> {
-        while let Some(&byte) = bytes.get(self.seen) {
-            self.seen += 1;
-            match (self.in_string, byte) {
-                (true, b'\\') => self.seen += 1,
-                (true, b'"') if self.depth == 0 => return Some(self.seen),
-                (_, b'"') => self.in_string = !self.in_string,
-                (true, _) => {
-                    let rest = &bytes[self.seen..];
-                    self.seen += memchr::memchr2(b'"', b'\\', rest).unwrap_or(rest.len());
+        // Each level of an item passes this loop, which is much faster on local variables.
+        let Self {
+            mut seen,
+            mut depth,
+            mut in_string,
+        } = *self;
+        while let Some(&byte) = bytes.get(seen) {
+            if in_string {
+                seen += plain_length(&bytes[seen..]);
+                match bytes.get(seen) {
+                    Some(b'"') if depth == 0 => return Some(seen + 1),
+                    Some(b'"') => in_string = false,
+                    Some(_) => seen += 1,
+                    None => break,
                 }
-                (false, b'{' | b'[') => self.depth += 1,
-                (false, b'}' | b']') if self.depth == 1 => return Some(self.seen),
-                (false, b'}' | b']') if self.depth > 1 => self.depth -= 1,
-                (false, b'}' | b']' | b',' | b' ' | b'\t' | b'\r' | b'\n') if self.depth == 0 => {
-                    return Some(self.seen - 1);
+            } else if byte == b'"' {
+                in_string = true;
+            } else if matches!(byte, b'{' | b'[') {
+                depth += 1;
+            } else if depth == 0 {
+                if matches!(byte, b'}' | b']' | b',' | b' ' | b'\t' | b'\r' | b'\n') {
+                    return Some(seen);
                 }
-                _ => {}
+            } else if matches!(byte, b'}' | b']') {
+                depth -= 1;
+                if depth == 0 {
+                    return Some(seen + 1);
+                }
             }
+            seen += 1;
         }
+        *self = Self {
+            seen,
+            depth,
+            in_string,
+        };
         None
     }
+}
+
+/// How many bytes precede the first quote or backslash.
+#[inline]
+fn plain_length(bytes: &[u8]) -> usize {
+    // Most names and types end sooner than a vectorised search has begun.
+    const SHORT: usize = 8;
+    let mut start = bytes.iter().take(SHORT);
+    start
+        .position(|byte| matches!(byte, b'"' | b'\\'))
+        .or_else(|| memchr::memchr2(b'"', b'\\', bytes))
+        .unwrap_or(bytes.len())
 }
 
 /// The values between the brackets of an array or object. Names count as values.
@@ -54,7 +83,8 @@ fn parts(text: &str, bracket: char) -> impl Iterator<Item = &str> {
 /// The values with which a text begins, up to a closing bracket.
 pub(crate) fn values(mut rest: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
-        rest = rest.trim_start_matches([' ', '\t', '\r', '\n', ',', ':', '\u{feff}']);
+        let is_separator = |it| matches!(it, ' ' | '\t' | '\r' | '\n' | ',' | ':' | '\u{feff}');
+        rest = rest.trim_start_matches(is_separator);
         let length = End::default().find(rest.as_bytes()).unwrap_or(rest.len());
         let part;
         (part, rest) = rest.split_at_checked(length)?;
@@ -97,5 +127,30 @@ pub(crate) fn bare(text: &str) -> Option<&str> {
 
 /// A text as a JSON string.
 pub(crate) fn quote(text: &str) -> String {
-    serde_json::Value::from(text).to_string()
+    // Writing a string to memory can't fail.
+    serde_json::to_string(text).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_end_of_a_value_is_found_wherever_its_bytes_are_cut() {
+        for value in [
+            r#""""#,
+            r#""a\\""#,
+            r#""a long text with \" and ] in it\\""#,
+            r#"{"a":[{"}":"\""},1],"a longer name":"{"}"#,
+            "-1.5e3",
+        ] {
+            let text = format!("{value},\"next\"]");
+            for cut in 0..text.len() {
+                let mut end = End::default();
+                let early = end.find(&text.as_bytes()[..cut]);
+                let length = early.or_else(|| end.find(text.as_bytes()));
+                assert_eq!(length, Some(value.len()), "{value} at {cut}");
+            }
+        }
+    }
 }

@@ -309,7 +309,8 @@ fn is_padded(row: &ByteRecord, columns: &[Column], has_padded_headings: bool) ->
 
 /// The row in DynamoDB's JSON.
 fn item_of(cells: &[&str], file: &File<'_>) -> Result<String, String> {
-    let mut attributes = Vec::new();
+    let mut item = String::with_capacity(2 * file.row.as_slice().len());
+    item.push('{');
     for (
         &cell,
         Column {
@@ -322,10 +323,12 @@ fn item_of(cells: &[&str], file: &File<'_>) -> Result<String, String> {
             let number = (*kind == Kind::N).then(|| mark.read(cell)).flatten();
             let value = value_of(number.as_deref().unwrap_or(cell), *kind, file.is_download);
             let value = value.map_err(|text| format!("column {}: {text}", quoted(name)))?;
-            attributes.push(format!("{}:{value}", json::quote(name)));
+            let comma = if item.len() > 1 { "," } else { "" };
+            item.extend([comma, &json::quote(name), ":", &value]);
         }
     }
-    Ok(format!("{{{}}}", attributes.join(",")))
+    item.push('}');
+    Ok(item)
 }
 
 fn boolean(cell: &str) -> Option<bool> {
@@ -388,5 +391,5 @@ fn value_of(cell: &str, kind: Kind, is_download: bool) -> Result<String, String>
         }
         _ => return Err(format!("{} is no {}", quoted(cell), kind.name())),
     };
-    Ok(format!("{{\"{}\":{content}}}", kind.name()))
+    Ok(["{\"", kind.name(), "\":", &content, "}"].concat())
 }
