@@ -19,6 +19,7 @@ pub mod forget_node;
 pub mod free_name;
 pub mod get;
 pub mod import;
+mod json_list;
 pub mod key;
 mod left_out;
 pub mod list_nodes;

@@ -12,6 +12,7 @@ use serde_json::{Map, Value, json};
 use transfer::Schema;
 
 use super::call::Operation;
+use super::json_list::elements;
 use super::{Context, pages};
 use crate::failure::Failure;
 
@@ -133,10 +134,6 @@ fn typed(table: &Value, name: &str) -> Option<KeyAttribute> {
         name: name.to_owned(),
         kind: items::Kind::from_name(defined["AttributeType"].as_str()?)?,
     })
-}
-
-fn elements(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ use serde_json::{Number, Value, json};
 use self::condition::Condition;
 use super::attributes::{ItemTable, parameter};
 use super::call::{Call, Operation};
+use super::json_list::elements;
 use super::{Context, get};
 use crate::failure::Failure;
 use crate::output::items::{Rows, Screen};
@@ -113,7 +114,7 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
     condition.add_to(&mut request);
     let answer = Call::new(client, Operation::SearchVectors, &request).await?;
     let is_other = |hit: &&Value| own_key != Some(table.key_of(&hit["Item"]));
-    let others = elements(&answer["SearchResults"]).iter().filter(is_other);
+    let others = elements(&answer["SearchResults"]).filter(is_other);
     let hits: Vec<_> = others.take(args.limit).collect();
     if context.json() {
         let lines: Vec<_> = hits.iter().copied().map(json_line).collect();
@@ -129,10 +130,6 @@ fn json_line(hit: &Value) -> String {
         hit["Score"] = f64::from(score as f32).into();
     }
     hit.to_string()
-}
-
-fn elements(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[], Vec::as_slice)
 }
 
 fn read_vector(argument: &str) -> Result<Value, Failure> {
@@ -154,7 +151,7 @@ fn read_vector(argument: &str) -> Result<Value, Failure> {
 
 /// The vector index with this name, or else the only one.
 fn choose_index<'a>(table: &'a Value, name: Option<&str>) -> Result<&'a Value, Failure> {
-    let all = elements(&table["VectorIndexes"]);
+    let all = elements(&table["VectorIndexes"]).as_slice();
     let found = match name {
         Some(name) => all.iter().find(|index| index["IndexName"] == name),
         None => all.first().filter(|_| all.len() == 1),
@@ -184,7 +181,7 @@ fn vector_of(item: &Value, index: &Value) -> Result<Value, Failure> {
 }
 
 fn hash_attribute(index: &Value) -> Option<&str> {
-    let mut schema = elements(&index["SearchSchema"]).iter();
+    let mut schema = elements(&index["SearchSchema"]);
     schema.find(|it| it["SearchSchemaElementType"] == "HASH")?["AttributeName"].as_str()
 }
 

@@ -4,8 +4,8 @@ use client::{Client, ErrorCause};
 use dynamodb::Exception;
 use serde_json::{Value, json};
 
-use super::tables::elements;
 use crate::commands::call::{Call, Operation};
+use crate::commands::json_list::elements;
 use crate::failure::Failure;
 
 /// The members of a definition that ask for encryption.

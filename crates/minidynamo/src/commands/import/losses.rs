@@ -16,6 +16,7 @@ use super::pipeline::{self, Import, Refusal};
 use super::repeats::Ledger;
 use super::tables;
 use super::write::Existing;
+use crate::commands::json_list::elements;
 use crate::failure::Failure;
 
 /// Which losses the user accepts.
@@ -182,7 +183,7 @@ impl Import<'_> {
         };
         let schema = known.unwrap_or_else(|| Schema::of(&definition.table));
         // Without one of its keys, different items would seem to be the same.
-        let keys = tables::elements(&definition.table["KeySchema"]).count();
+        let keys = elements(&definition.table["KeySchema"]).len();
         if schema.keys.is_empty() || Schema::of(&definition.table).keys.len() < keys {
             pipeline::check_table(&name, definition, at)
                 .inspect_err(|_| self.refusal = Some(Refusal::Invalid))?;

@@ -9,6 +9,7 @@ use triggers::{FUNCTION_ID_TAG, OWN_URL, Request, function_name};
 
 use super::tables;
 use crate::commands::call::{Call, TriggerOperation};
+use crate::commands::json_list::elements;
 use crate::failure::Failure;
 
 const DESTINATION: &str = "DestinationConfig";
@@ -242,7 +243,7 @@ pub(super) async fn delete_all(client: &Client, stream: &str) -> Result<(), Fail
     let mut query = json!({ "EventSourceArn": stream });
     loop {
         let mut page = Call::new(client, TriggerOperation::List, &query).await?;
-        for mapping in super::tables::elements(&page["EventSourceMappings"]) {
+        for mapping in elements(&page["EventSourceMappings"]) {
             let request = json!({ "UUID": mapping["UUID"] });
             Call::new(client, TriggerOperation::Delete, &request).await?;
         }

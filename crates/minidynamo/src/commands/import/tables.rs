@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 use transfer::{Definition, Schema};
 
 use crate::commands::call::{Call, Operation};
+use crate::commands::json_list::elements;
 use crate::failure::Failure;
 
 const GLOBAL: &str = "GlobalSecondaryIndexes";
@@ -27,10 +28,6 @@ const POLL: Duration = Duration::from_millis(100);
 const CREATION: Duration = Duration::from_mins(1);
 
 /// The elements of a list that may be absent.
-pub(super) fn elements(list: &Value) -> impl Iterator<Item = &Value> + Clone {
-    list.as_array().into_iter().flatten()
-}
-
 /// Describes a table as soon as it takes items.
 pub(super) async fn describe(client: &Client, table: &str) -> Result<Value, Failure> {
     let (request, deadline) = (json!({ "TableName": table }), Instant::now() + CREATION);

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::{Args, NewIndex, Switch, View};
 use crate::commands::call::Operation;
+use crate::commands::json_list::elements;
 use crate::failure::Failure;
 
 pub(super) const GLOBAL: &str = "GlobalSecondaryIndexes";
@@ -130,10 +131,6 @@ fn ttl(args: &Args, current: &Value) -> Result<Option<Step>, Failure> {
     let specification = json!({ "AttributeName": attribute, "Enabled": !args.no_ttl });
     let request = json!({ "TableName": args.name, "TimeToLiveSpecification": specification });
     Ok(Some(Step::new(flag, Operation::UpdateTimeToLive, request)))
-}
-
-fn elements(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 /// The description of an index in one of the table's lists.
