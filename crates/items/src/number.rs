@@ -315,6 +315,17 @@ impl<'de> Deserialize<'de> for Number {
     }
 }
 
+/// The two digits of each pair. With 128 entries, an index of 7 bits needs no check.
+static PAIR_DIGITS: [[u8; 2]; 128] = {
+    let mut digits = [[0; 2]; 128];
+    let mut pair = 0;
+    while pair < 100 {
+        digits[pair as usize] = [b'0' + pair / 10, b'0' + pair % 10];
+        pair += 1;
+    }
+    digits
+};
+
 /// Appends the number with these valid bytes: in full, without an exponent.
 #[inline]
 pub(crate) fn write_digits(bytes: &[u8], out: &mut Vec<u8>) {
@@ -326,27 +337,36 @@ pub(crate) fn write_digits(bytes: &[u8], out: &mut Vec<u8>) {
     if invert != 0 {
         out.push(b'-');
     }
-    let zeros = |out: &mut Vec<u8>, pairs: i64| out.resize(out.len() + 2 * pairs as usize, b'0');
-    // The number of pairs until the decimal point.
-    let mut whole = i64::from(head ^ invert) - UNITS + 1;
-    if whole <= 0 {
-        out.extend_from_slice(b"0.");
-        zeros(out, -whole);
-    }
-    for (position, byte) in pairs.iter().enumerate() {
-        let pair = (byte ^ invert) / 2;
-        let (tens, ones) = (b'0' + pair / 10, b'0' + pair % 10);
-        match (position, whole) {
-            (0, 1..) if pair < 10 => out.push(ones),
-            (1.., 0) => out.extend_from_slice(&[b'.', tens, ones]),
-            _ => out.extend_from_slice(&[tens, ones]),
+    let digits = |byte: &u8| PAIR_DIGITS[usize::from((byte ^ invert) / 2)];
+    let write_pairs = |out: &mut Vec<u8>, pairs: &[u8]| {
+        for byte in pairs {
+            out.extend_from_slice(&digits(byte));
         }
-        whole -= 1;
+    };
+    let write_zeros = |out: &mut Vec<u8>, pairs: i64| {
+        for _ in 0..pairs {
+            out.extend_from_slice(b"00");
+        }
+    };
+    // The number of pairs until the decimal point.
+    let point = i64::from(head ^ invert) - UNITS + 1;
+    let (whole, fraction) = pairs.split_at((point.max(0) as usize).min(pairs.len()));
+    if let Some((first, others)) = whole.split_first() {
+        match digits(first) {
+            [b'0', ones] => out.push(ones),
+            both => out.extend_from_slice(&both),
+        }
+        write_pairs(out, others);
+        write_zeros(out, point - whole.len().cast_signed() as i64);
+    } else {
+        out.push(b'0');
     }
-    if whole > 0 {
-        zeros(out, whole);
+    if !fraction.is_empty() {
+        out.push(b'.');
+        write_zeros(out, -point);
+        write_pairs(out, fraction);
+        out.pop_if(|last| *last == b'0');
     }
-    out.pop_if(|last| whole < 0 && *last == b'0');
 }
 
 /// In full, without an exponent.
