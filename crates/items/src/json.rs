@@ -1,13 +1,18 @@
 //! Writes an item as DynamoDB's JSON, in one pass over its encoding.
 //!
 //! Most names and texts are short, and consist of *plain* bytes: ASCII that needs no escape. So the
-//! writer tests and copies a *chunk* of 16 bytes at once, and then cuts off what was too much. Only
-//! a text with other bytes is checked as UTF-8.
+//! writer tests and copies a *chunk* of 16 bytes at once, and then cuts off what was too much. All
+//! other texts go to the module `text`. Only a text that is not ASCII is checked as UTF-8.
 //!
 //! Damaged bytes give valid JSON, with the values that [`ValueRef::view`](crate::ValueRef::view) shows.
 
+#![expect(
+    clippy::inline_always,
+    reason = "a call costs as much as a short value"
+)]
+
 use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
+use fearless_simd::Level;
 
 use crate::encoded::layout::{read_bytes, read_header};
 use crate::limits::MAX_DEPTH;
@@ -15,15 +20,36 @@ use crate::{Kind, Number, encoded, number};
 
 #[cfg(test)]
 mod tests;
+mod text;
 
-const CHUNK: usize = 16;
+use text::CHUNK;
+
+cfg_select! {
+    any(target_arch = "x86_64", target_arch = "aarch64") => {
+        use std::sync::LazyLock;
+
+        use base64::engine::{Simd, general_purpose::PAD};
+
+        static BASE64: LazyLock<Simd> = LazyLock::new(|| Simd::standard(PAD));
+    }
+    _ => {
+        use base64::engine::general_purpose::STANDARD as BASE64;
+    }
+}
 
 /// Appends the attributes of an [encoded item](crate::EncodedItem) as an object, on one line.
 pub fn write(item: &[u8], out: &mut Vec<u8>) {
     let attributes = item.get(encoded::SIZE_BYTES..).unwrap_or_default();
+    out.reserve(usual_length(item));
     out.push(b'{');
     Writer { item, out }.members(attributes, MAX_DEPTH);
     out.push(b'}');
+}
+
+/// How much room is enough for the JSON of most items that are as long as this one.
+pub fn usual_length(item: &[u8]) -> usize {
+    // Short values double their size as JSON. A large item mostly consists of long ones.
+    item.len() + item.len() / 2 + item.len().min(512)
 }
 
 /// Its methods return `None` for bytes that can't be read.
@@ -33,13 +59,13 @@ struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    #[inline]
+    #[inline(always)]
     fn put<const N: usize>(&mut self, bytes: &[u8; N]) {
         self.out.extend_from_slice(bytes);
     }
 
     /// The parts of a body with commas between them, up to the first damaged one.
-    #[inline]
+    #[inline(always)]
     fn parts(&mut self, mut body: &[u8], part: impl Fn(&mut Self, &mut &[u8]) -> Option<()>) {
         let mut end = self.out.len();
         while !body.is_empty() && part(self, &mut body).is_some() {
@@ -49,6 +75,7 @@ impl Writer<'_> {
         self.out.truncate(end);
     }
 
+    #[inline(never)]
     fn members(&mut self, body: &[u8], levels: usize) {
         self.parts(body, |this, rest| {
             this.put(b"\"");
@@ -58,7 +85,13 @@ impl Writer<'_> {
         });
     }
 
+    #[inline(never)]
+    fn elements(&mut self, body: &[u8], levels: usize) {
+        self.parts(body, |this, rest| this.value(rest, levels));
+    }
+
     /// The next value. A damaged one may seem to have any number of levels, so they are limited.
+    #[inline(always)]
     fn value(&mut self, input: &mut &[u8], levels: usize) -> Option<()> {
         let is_true = input.first() == encoded::TRUE.first();
         let (kind, length) = read_header(input)?;
@@ -87,7 +120,7 @@ impl Writer<'_> {
             Kind::Null => self.put(br#"{"NULL":true}"#),
             Kind::L => {
                 self.put(br#"{"L":["#);
-                self.parts(body, |this, rest| this.value(rest, levels - 1));
+                self.elements(body, levels - 1);
                 self.put(b"]}");
             }
             Kind::M => {
@@ -108,6 +141,7 @@ impl Writer<'_> {
         self.put(b"]}");
     }
 
+    #[inline(always)]
     fn number(&mut self, bytes: &[u8]) -> Option<()> {
         Number::measure(bytes).map(|_| number::write_digits(bytes, self.out))
     }
@@ -119,72 +153,41 @@ impl Writer<'_> {
         written.ok().map(drop)
     }
 
-    /// The text is a slice of the item, so its chunk can end with the bytes that follow it.
-    #[allow(
-        clippy::inline_always,
-        reason = "the call costs as much as a short text"
-    )]
     #[inline(always)]
     fn text(&mut self, text: &[u8]) -> Option<()> {
-        let start = text.as_ptr().addr().wrapping_sub(self.item.as_ptr().addr());
-        if let Some(chunk) = self.item.get(start..).and_then(<[u8]>::first_chunk)
-            && plain_bytes(chunk) >= text.len()
+        if text.len() <= CHUNK
+            && let Some(chunk) = self.chunk_at(text)
+            && text::plain_bytes(&chunk) >= text.len()
         {
             let end = self.out.len() + text.len();
-            self.put(chunk);
+            self.put(&chunk);
             self.out.truncate(end);
             return Some(());
         }
+        // Otherwise the compiler takes the lines above for rare, and calls a function to copy.
+        std::hint::cold_path();
         self.any_text(text)
     }
 
-    #[inline(never)]
-    fn any_text(&mut self, mut text: &[u8]) -> Option<()> {
-        if !text.is_ascii() {
-            simdutf8::basic::from_utf8(text).ok()?;
+    /// The chunk that begins with a slice of the item. It ends with the bytes that follow the
+    /// slice, and beyond the item with zeros. `None` if the whole item is shorter than a chunk.
+    #[inline]
+    fn chunk_at(&self, slice: &[u8]) -> Option<[u8; CHUNK]> {
+        let start = slice
+            .as_ptr()
+            .addr()
+            .wrapping_sub(self.item.as_ptr().addr());
+        let rest = self.item.get(start..)?;
+        if let Some(chunk) = rest.first_chunk() {
+            return Some(*chunk);
         }
-        loop {
-            // Without an exit within a chunk, the compiler uses vector instructions.
-            let is_clean =
-                |it: &&[u8; CHUNK]| !it.iter().fold(false, |any, &it| any | is_special(it));
-            let mut clean = CHUNK * text.as_chunks().0.iter().take_while(is_clean).count();
-            clean += text[clean..]
-                .iter()
-                .take_while(|&&it| !is_special(it))
-                .count();
-            self.out.extend_from_slice(text.split_off(..clean)?);
-            match text.split_off_first() {
-                None => return Some(()),
-                Some(&byte @ (b'"' | b'\\')) => self.put(&[b'\\', byte]),
-                Some(0x08) => self.put(br"\b"),
-                Some(b'\t') => self.put(br"\t"),
-                Some(b'\n') => self.put(br"\n"),
-                Some(0x0C) => self.put(br"\f"),
-                Some(b'\r') => self.put(br"\r"),
-                Some(&byte) => {
-                    self.put(br"\u00");
-                    self.put(
-                        &[byte / 16, byte % 16].map(|it| b"0123456789abcdef"[usize::from(it)]),
-                    );
-                }
-            }
-        }
+        let last = u128::from_le_bytes(*self.item.last_chunk()?);
+        let bits_before = 8 * (CHUNK - rest.len()) as u32;
+        Some(last.unbounded_shr(bits_before).to_le_bytes())
     }
-}
 
-/// Whether a byte needs an escape.
-fn is_special(byte: u8) -> bool {
-    matches!(byte, ..b' ' | b'"' | b'\\')
-}
-
-/// With how many plain bytes a chunk begins.
-#[inline]
-fn plain_bytes(chunk: &[u8; CHUNK]) -> usize {
-    let (bytes, each) = (u128::from_le_bytes(*chunk), |it| {
-        u128::from_le_bytes([it; CHUNK])
-    });
-    // A byte that falls below zero gets its highest bit set. It borrows only from later bytes.
-    let equal = |byte| (bytes ^ each(byte)).wrapping_sub(each(1));
-    let others = bytes | bytes.wrapping_sub(each(b' ')) | equal(b'"') | equal(b'\\');
-    (others & each(0x80)).trailing_zeros() as usize / 8
+    #[inline(never)]
+    fn any_text(&mut self, text: &[u8]) -> Option<()> {
+        text::write(Level::new(), text, self.out)
+    }
 }

@@ -1,8 +1,9 @@
+use base64::engine::general_purpose::STANDARD;
 use proptest::prelude::*;
 use serde_json::json;
 
 use super::*;
-use crate::testing::{any_attributes, any_damaged_item, item, list, s, ss};
+use crate::testing::{any_attributes, any_damaged_item, b, item, list, s, ss};
 use crate::{EncodedItem, Value, ValueRef, View};
 
 /// The reference: `serde_json` writes each scalar of the item's view.
@@ -19,10 +20,10 @@ fn value(it: ValueRef<'_>, levels: usize) -> String {
     let body = match it.view() {
         View::S(text) => json!(text).to_string(),
         View::N(number) => json!(number.to_string()).to_string(),
-        View::B(bytes) => json!(BASE64.encode(bytes)).to_string(),
+        View::B(bytes) => json!(STANDARD.encode(bytes)).to_string(),
         View::SS(set) => texts(set.map(str::to_owned).collect()),
         View::NS(set) => texts(set.map(|it| it.to_string()).collect()),
-        View::BS(set) => texts(set.map(|it| BASE64.encode(it)).collect()),
+        View::BS(set) => texts(set.map(|it| STANDARD.encode(it)).collect()),
         View::Bool(value) => value.to_string(),
         View::Null => true.to_string(),
         View::L(all) => format!(
@@ -67,6 +68,24 @@ fn each_character_is_escaped_at_each_place_of_a_chunk() {
                 assert_like_serde(&with_text(&text));
             }
         }
+    }
+}
+
+#[test]
+fn a_short_text_is_written_at_each_distance_from_the_end_of_its_item() {
+    for length in 0..=CHUNK + 1 {
+        for after in 0..=CHUNK {
+            let text = &"abcdefghijklmnopqrstuvwxyz"[..length];
+            assert_like_serde(&item([("a", s(text)), ("b", s(&"-".repeat(after)))]));
+        }
+    }
+}
+
+#[test]
+fn binary_values_of_each_length_become_base64() {
+    let bytes: Vec<u8> = (0..=u8::MAX).collect();
+    for length in 0..=bytes.len() {
+        assert_like_serde(&item([("a", b(&bytes[..length]))]));
     }
 }
 
