@@ -7,7 +7,7 @@
 )]
 
 use fearless_simd::prelude::*;
-use fearless_simd::{Level, dispatch, f32x16, u8x16, u8x64, u16x32, u32x16, u64x8};
+use fearless_simd::{Level, dispatch, f32x8, f32x16, f64x8, u8x16, u8x64, u16x32, u32x16, u64x8};
 
 /// The number of vectors that are scanned together.
 pub(crate) const BLOCK: usize = 64;
@@ -96,28 +96,69 @@ pub(crate) fn between(labels: &[u64; BLOCK], low: u64, high: u64) -> u64 {
 }
 
 pub(crate) fn dot(one: &[f64], other: &[f64]) -> f64 {
-    dispatch!(Level::new(), _simd => sum(one, other, |a, b| a * b))
+    dispatch!(Level::new(), simd => sum::<_, f64x8<_>>(simd, one, other, Term::Product))
 }
 
 pub(crate) fn squared_distance(one: &[f64], other: &[f64]) -> f64 {
-    dispatch!(Level::new(), _simd => sum(one, other, |a, b| (a - b) * (a - b)))
+    dispatch!(Level::new(), simd => sum::<_, f64x8<_>>(simd, one, other, Term::SquaredDifference))
 }
 
-/// Adds a term for each dimension.
-#[inline(always)]
-pub(crate) fn sum<T>(one: &[T], other: &[T], term: impl Fn(T, T) -> T) -> T
-where
-    T: Copy + Default + std::ops::AddAssign + std::iter::Sum,
-{
-    let (one, other) = (one.as_chunks::<16>(), other.as_chunks::<16>());
-    let mut sums = [T::default(); 16];
-    for (one, other) in one.0.iter().zip(other.0) {
-        for lane in 0..16 {
-            sums[lane] += term(one[lane], other[lane]);
+pub(crate) fn dot_f32(one: &[f32], other: &[f32]) -> f32 {
+    dispatch!(Level::new(), simd => sum::<_, f32x8<_>>(simd, one, other, Term::Product))
+}
+
+pub(crate) fn sum_of_magnitudes(vector: &[f32]) -> f32 {
+    dispatch!(Level::new(), simd => sum::<_, f32x8<_>>(simd, vector, vector, Term::Magnitude))
+}
+
+/// What a dimension of two vectors adds to a sum. A closure might not be inlined.
+#[derive(Clone, Copy)]
+enum Term {
+    Product,
+    SquaredDifference,
+    /// Of the first vector.
+    Magnitude,
+}
+
+impl Term {
+    #[inline(always)]
+    fn of<S: Simd, V: SimdFloat<S>>(self, one: V, other: V) -> V {
+        match self {
+            Self::Product => one * other,
+            Self::SquaredDifference => (one - other) * (one - other),
+            Self::Magnitude => one.abs(),
         }
     }
-    let rest = one.1.iter().zip(other.1).map(|(a, b)| term(*a, *b));
-    sums.into_iter().chain(rest).sum()
+}
+
+/// Adds a term for each dimension, in 16 separate sums. `V` holds eight of them. These sums are
+/// then added in their order, and last the terms that are left over.
+#[inline(always)]
+fn sum<S, V>(simd: S, one: &[V::Element], other: &[V::Element], term: Term) -> V::Element
+where
+    S: Simd,
+    V: SimdFloat<S>,
+{
+    let (one, one_rest) = one.as_chunks::<16>();
+    let (other, other_rest) = other.as_chunks::<16>();
+    let mut sums = [V::splat(simd, V::Element::default()); 2];
+    for (one, other) in one.iter().zip(other) {
+        for (half, sum) in sums.iter_mut().enumerate() {
+            let one = V::from_slice(simd, &one[8 * half..][..8]);
+            let other = V::from_slice(simd, &other[8 * half..][..8]);
+            *sum += term.of(one, other);
+        }
+    }
+    let mut total = V::Element::default();
+    for half in sums {
+        for sum in half.to_array() {
+            total += sum;
+        }
+    }
+    for (one, other) in one_rest.iter().zip(other_rest) {
+        total += term.of(V::splat(simd, *one), V::splat(simd, *other))[0];
+    }
+    total
 }
 
 /// Turns each pair of dimensions that are half a vector apart by 45°, and makes them neighbours.
@@ -181,6 +222,30 @@ mod tests {
                 let found = dispatch!(level, simd => look_up(simd, &rows, &tables));
                 assert_eq!(found, expected, "{level:?}");
             }
+        }
+    }
+
+    /// Sevenths are rounded, so another order gives other bits.
+    #[test]
+    fn each_form_of_a_sum_adds_in_the_same_order() {
+        let number = |seed: usize| (f64::from(byte(seed)) - 100.0) / 7.0;
+        for length in 0..100 {
+            let one: Vec<_> = (0..length).map(number).collect();
+            let other: Vec<_> = (length..2 * length).map(number).collect();
+            let assert_sum = |term: Term, plain: fn(f64, f64) -> f64| {
+                let terms: Vec<_> = one.iter().zip(&other).map(|(a, b)| plain(*a, *b)).collect();
+                let (chunks, rest) = terms.as_chunks::<16>();
+                let sums = (0..16).map(|lane| chunks.iter().fold(0.0, |sum, it| sum + it[lane]));
+                let expected: f64 = sums.chain(rest.iter().copied()).sum();
+                for level in levels() {
+                    let found =
+                        dispatch!(level, simd => sum::<_, f64x8<_>>(simd, &one, &other, term));
+                    assert_eq!(found.to_bits(), expected.to_bits(), "{level:?}, {length}");
+                }
+            };
+            assert_sum(Term::Product, |a, b| a * b);
+            assert_sum(Term::SquaredDifference, |a, b| (a - b) * (a - b));
+            assert_sum(Term::Magnitude, |a, _| a.abs());
         }
     }
 

@@ -4,7 +4,7 @@
 //! dimension. Each code `c` of a direction `d` estimates `d·q` as `c·q / c·d`, without bias (RaBitQ;
 //! Gao and Long, SIGMOD 2024).
 
-use crate::kernels::{BLOCK, Row, place_in_row, sum};
+use crate::kernels::{BLOCK, Row, dot_f32, place_in_row, sum_of_magnitudes};
 
 /// The vectors of a full segment. Its parts grow by doubling, so they end without spare room.
 pub(super) const SEGMENT: usize = 16 * BLOCK;
@@ -73,7 +73,7 @@ impl Segment {
             row[place_in_row(lane)] = bits.fold(0, |byte, bit| byte | bit);
         }
         // Both products are at least 1, unless the vector is the centre.
-        let with_signs = sum(direction, direction, |it, _| it.abs()).max(1.0);
+        let with_signs = sum_of_magnitudes(direction).max(1.0);
         self.blocks[block].scales[lane] = length / with_signs;
 
         let steps = (width as f32).sqrt() / FINE_STEP;
@@ -86,8 +86,8 @@ impl Segment {
         let code: Vec<_> = levels.iter().map(|it| f32::from(*it) - FINE_ZERO).collect();
         let slot = &mut self.slots[at];
         slot.length = length;
-        slot.scale = sum(&code, direction, |a, b| a * b).max(1.0).recip();
-        let squared_error = sum(&code, &code, |a, b| a * b) * slot.scale * slot.scale - 1.0;
+        slot.scale = dot_f32(&code, direction).max(1.0).recip();
+        let squared_error = dot_f32(&code, &code) * slot.scale * slot.scale - 1.0;
         slot.deviation = (squared_error.max(0.0) / (width - 1) as f32).sqrt();
     }
 }
