@@ -1,13 +1,14 @@
 """The options that the benchmarks share."""
 
 import argparse
+import fnmatch
 import os
 import shutil
 import signal
 import sys
 import tempfile
 import tomllib
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from .processes import progress
@@ -15,6 +16,7 @@ from .processes import progress
 ROOT = Path(__file__).resolve().parents[2]
 BUILT = str(ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "dist/minidynamo")
 BINARY_HELP = "the binary to measure (default: that of profile dist)"
+ONLY_HELP = "only the rows with this name, in which * stands for any text; may be repeated. A wrong name lists all"
 
 
 def new_parser(name: str, description: str | None) -> argparse.ArgumentParser:
@@ -36,7 +38,8 @@ def between(kind: Callable[[str], float], least: float, most: float) -> Callable
 def program(path: str) -> str:
     if not shutil.which(path):
         raise argparse.ArgumentTypeError(f"{path} is no program: run `cargo build --profile dist`, or give a binary")
-    return path
+    # Some commands run in another directory.
+    return os.path.abspath(path) if os.sep in path else path
 
 
 def parser_with_binary(description: str | None) -> argparse.ArgumentParser:
@@ -78,6 +81,14 @@ def apply_server_options(options: argparse.Namespace) -> None:
     # Leaving the open blocks ends each server, and removes its data.
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda *_: sys.exit("interrupted; every server is ended"))
+
+
+def named(names: Sequence[str], patterns: Sequence[str]) -> list[str]:
+    """The names that match a pattern of --only, or all without one."""
+    for pattern in patterns:
+        if not fnmatch.filter(names, pattern):
+            sys.exit("\n".join([f"no row is named `{pattern}`; there are:", *names]))
+    return [name for name in names if not patterns or any(fnmatch.fnmatch(name, it) for it in patterns)]
 
 
 def write_result(path: Path, text: str) -> None:

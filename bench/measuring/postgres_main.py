@@ -10,7 +10,7 @@ from pathlib import Path
 from .command_line import add_server_options, apply_server_options, between, new_parser
 from .postgres import installed_programs, postgres
 from .record_servers import minidynamo
-from .record_turns import SERVERS, Pair
+from .record_turns import REQUESTS, SERVERS, Pair
 from .records import ITEM_BYTES
 
 # For a byte of items on one server of each system: the tables, PostgreSQL's log, and room for merges.
@@ -35,7 +35,7 @@ def main() -> None:
     with minidynamo(options.binary) as own, postgres(programs.resolve()) as other:
         pair = Pair(own, other, options.window)
         pair.load(options.items)
-        pair.requests()
+        pair.requests(REQUESTS)
 
 
 if __name__ == "__main__":

@@ -18,6 +18,7 @@ from .records import ITEM_BYTES, SCANNED_ITEMS, TABLE, Contents, Kind, connect
 CACHE_MEBIBYTES = 256
 # So many keys reach all shards.
 PROBED_KEYS = 100
+ADD_ONE = b'"UpdateExpression":"ADD visits :one","ExpressionAttributeValues":{":one":{"N":"1"}}'
 
 
 class Servers(ABC):
@@ -75,6 +76,8 @@ class MiniDynamo(Servers):
                 members = b'"RequestItems":{"%b":[%b]}' % (table, writes)
             case Kind.PUT:
                 members = self.item(keys[0])
+            case Kind.UPDATE:
+                members = b'"Key":%b,%b' % (key, ADD_ONE)
             case Kind.GET:
                 members = b'"Key":' + key
             case Kind.CONSISTENT_GET:

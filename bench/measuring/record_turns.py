@@ -17,7 +17,7 @@ from .items import BATCH_ITEMS
 from .pairs import RESTING_SECONDS, RESTING_SHARE, in_turns, pair_text
 from .processes import progress, report, wait_until
 from .record_servers import MiniDynamo, Servers
-from .records import ITEM_BYTES, SCANNED_ITEMS, Kind, Sent, key_of, send_all
+from .records import ITEM_BYTES, SCANNED_ITEMS, Kind, Request, Sent, key_of, send_all
 from .usage import drop_from_page_cache
 
 LOADERS, CLIENTS, SERVERS = 24, 63, 3
@@ -72,6 +72,8 @@ class Work(NamedTuple):
     is_new: bool = False
     per_second: float = 0
     clients: int = CLIENTS
+    # The last of each so many requests is a put instead.
+    put_every: int | None = None
 
 
 LOAD = Work("load", Kind.BATCH, is_new=True, clients=LOADERS)
@@ -86,6 +88,12 @@ REQUESTS = [
     OVERWRITES,
     NEW_PUTS,
     Work(f"{PACED_PER_SECOND:,} puts of new items a second", Kind.PUT, is_new=True, per_second=PACED_PER_SECOND),
+]
+# Two binaries also have rows that PostgreSQL does not get.
+REQUESTS_OF_BINARIES = [
+    *REQUESTS,
+    Work("updates", Kind.UPDATE),
+    Work("consistent gets beside writes", Kind.CONSISTENT_GET, put_every=5),
 ]
 
 
@@ -102,17 +110,18 @@ class Side:
         self.items += count
         return [key_of(it) for it in range(self.items - count, self.items)]
 
+    def requests(self, work: Work, goes_on: Callable[[int], bool]) -> Iterator[Request]:
+        judges = {kind: partial(self.servers.judge, kind) for kind in Kind}
+        count = 0
+        while count == 0 or goes_on(count):
+            count += 1
+            kind = Kind.PUT if work.put_every and count % work.put_every == 0 else work.kind
+            yield Request(self.servers.request(kind, self.keys(work)), judges[kind])
+
     def send(self, work: Work, goes_on: Callable[[int], bool]) -> Sent:
         """`goes_on` gets the number of requests so far."""
-
-        def requests() -> Iterator[bytes]:
-            count = 0
-            while count == 0 or goes_on(count):
-                count += 1
-                yield self.servers.request(work.kind, self.keys(work))
-
         with self.servers.connected(work.kind, work.clients) as streams:
-            return send_all(streams, requests(), partial(self.servers.judge, work.kind), work.per_second)
+            return send_all(streams, self.requests(work, goes_on), work.per_second)
 
     def send_for(self, work: Work, seconds: float) -> Sent:
         end = time.monotonic() + seconds
@@ -163,8 +172,9 @@ def report_turns(work: Work, turns: Sequence[Sequence[Turn]]) -> None:
 
 
 class Pair:
-    def __init__(self, own: Servers, other: Servers, window: float) -> None:
+    def __init__(self, own: Servers, other: Servers, window: float, rounds: int = ROUNDS) -> None:
         self.sides, self.window = [Side(own), Side(other)], window
+        self.rounds = rounds
         report(f"{own.name} against {other.name}")
 
     def load(self, items: int) -> None:
@@ -200,10 +210,10 @@ class Pair:
             return side.turn(work, lambda it: it.send_for(work, self.window))
 
         # The first round warms the caches up.
-        report_turns(work, [each[1:] for each in in_turns(self.sides, 1 + ROUNDS, one)])
+        report_turns(work, [each[1:] for each in in_turns(self.sides, 1 + self.rounds, one)])
 
-    def requests(self) -> None:
-        for work in REQUESTS:
+    def requests(self, works: Sequence[Work]) -> None:
+        for work in works:
             self.measure(work)
         self.report_memory("requests")
 
@@ -220,7 +230,7 @@ class Pair:
             while not all(servers.merge_backlogs()):
                 side.send(LOAD, lambda count: count < BATCHES_PER_LOOK)
             rounds: list[Turn] = []
-            while len(rounds) < ROUNDS and (not rounds or all(servers.merge_backlogs())):
+            while len(rounds) < self.rounds and (not rounds or all(servers.merge_backlogs())):
                 rounds.append(side.turn(work, lambda it: it.send_for(work, self.window), rests=False))
             turns.append(rounds)
             side.rest()
@@ -233,7 +243,7 @@ class Pair:
             side.rest()
             return seconds
 
-        own, other = in_turns(self.sides, ROUNDS, restart)
+        own, other = in_turns(self.sides, self.rounds, restart)
         report(f"seconds until all shards answer after a kill: {pair_text(own, other, 2)}")
 
 

@@ -30,6 +30,7 @@ TIMEOUT_SECONDS = 120
 class Kind(Enum):
     BATCH = "BatchWriteItem"
     PUT = "PutItem"
+    UPDATE = "UpdateItem"
     GET = "GetItem"
     CONSISTENT_GET = "consistent GetItem"
     QUERY = "Query"
@@ -71,6 +72,11 @@ def connect(address: str) -> socket.socket:
 Judge = Callable[[bytes], bool | None]
 
 
+class Request(NamedTuple):
+    encoded: bytes
+    judge: Judge
+
+
 class Sent(NamedTuple):
     requests: int
     # Attempts that have failed. Their requests were repeated.
@@ -82,12 +88,12 @@ class Sent(NamedTuple):
 
 class UnderWay(NamedTuple):
     stream: socket.socket
-    request: bytes
+    request: Request
     due: float
     received: bytes = b""
 
 
-def send_all(streams: Sequence[socket.socket], requests: Iterator[bytes], judge: Judge, per_second: float = 0) -> Sent:
+def send_all(streams: Sequence[socket.socket], requests: Iterator[Request], per_second: float = 0) -> Sent:
     """Each stream has one request at a time. With `per_second`, a latency counts from when its request was due."""
     idle, under_way = deque(streams), dict[int, UnderWay]()
     latencies: list[float] = []
@@ -102,7 +108,7 @@ def send_all(streams: Sequence[socket.socket], requests: Iterator[bytes], judge:
             due = begun + count / per_second if per_second else now
             if request and idle and due <= now:
                 stream = idle.popleft()
-                stream.sendall(request)
+                stream.sendall(request.encoded)
                 under_way[stream.fileno()] = UnderWay(stream, request, due)
                 count += 1
                 request = next(requests, None)
@@ -116,7 +122,7 @@ def send_all(streams: Sequence[socket.socket], requests: Iterator[bytes], judge:
                     sys.exit("a server has closed an idle connection")
                 stream, its_request, due, received = under_way.pop(descriptor)
                 received += stream.recv(262_144) or sys.exit("a server has closed a connection")
-                has_succeeded = judge(received)
+                has_succeeded = its_request.judge(received)
                 if has_succeeded:
                     latencies.append(time.monotonic() - due)
                     idle.append(stream)
@@ -126,7 +132,7 @@ def send_all(streams: Sequence[socket.socket], requests: Iterator[bytes], judge:
                     sys.exit(f"a request keeps failing: {received[:500]!r}")
                 else:
                     repeats += 1
-                    stream.sendall(its_request)
+                    stream.sendall(its_request.encoded)
                     under_way[descriptor] = UnderWay(stream, its_request, due)
     seconds, generator_seconds = time.monotonic() - begun, time.thread_time() - cpu
     return Sent(count, repeats, seconds, 1000 * nearest_rank(latencies, 99), generator_seconds)

@@ -3,7 +3,7 @@
 from argparse import Namespace
 
 import pytest
-from measuring.command_line import parse_with_binary, parser_with_binary
+from measuring.command_line import named, parse_with_binary, parser_with_binary
 from measuring.compare_main import parse
 
 
@@ -34,3 +34,16 @@ def test_a_wrong_binary_is_refused(line: str, takes_other: bool, error: str, cap
 
 def test_minidynamo_is_another_name_of_the_option() -> None:
     assert parse(["--minidynamo", "sh"]).binary == parse(["--binary", "sh"]).binary == "sh"
+
+
+@pytest.mark.parametrize(
+    ("patterns", "chosen"),
+    [([], ["get", "hot get", "put"]), (["get"], ["get"]), (["put", "*get"], ["get", "hot get", "put"])],
+)
+def test_only_selects_whole_names_in_the_order_of_the_rows(patterns: list[str], chosen: list[str]) -> None:
+    assert named(["get", "hot get", "put"], patterns) == chosen
+
+
+def test_a_wrong_name_lists_the_rows() -> None:
+    with pytest.raises(SystemExit, match="`ge`; there are:\nget\nput"):
+        named(["get", "put"], ["put", "ge"])

@@ -9,8 +9,8 @@ from types import SimpleNamespace
 import pytest
 from measuring.postgres import READY, Postgres, execution, message
 from measuring.record_servers import MiniDynamo
-from measuring.record_turns import GETS, LOAD, Side
-from measuring.records import ITEM_BYTES, Kind, key_of, send_all
+from measuring.record_turns import CONSISTENT_GETS, GETS, LOAD, Side
+from measuring.records import ITEM_BYTES, Kind, Request, key_of, send_all
 
 
 def ours():
@@ -44,6 +44,13 @@ def test_a_load_repeats_no_key_and_reads_ask_only_for_its_keys():
     side = Side(None)
     written = {key for _ in range(400) for key in side.keys(LOAD)}
     assert len(written) == 10_000 and all(side.keys(GETS)[0] in written for _ in range(1000))
+
+
+def test_each_request_of_a_mix_is_judged_by_its_own_kind():
+    requests = list(Side(ours()).requests(CONSISTENT_GETS._replace(put_every=3), lambda count: count < 6))
+    are_puts = [False, False, True] * 2
+    assert [b".PutItem\r\n" in it.encoded for it in requests] == are_puts
+    assert [it.judge(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n{}") for it in requests] == are_puts
 
 
 @pytest.mark.parametrize(
@@ -87,7 +94,7 @@ def test_a_failed_request_is_repeated_and_counts_once():
     thread = threading.Thread(target=serve)
     thread.start()
     with client:
-        sent = send_all([client], iter([b"a", b"b", b"c"]), judge)
+        sent = send_all([client], (Request(it, judge) for it in (b"a", b"b", b"c")))
     thread.join()
     server.close()
     assert (b"".join(seen), sent.requests, sent.repeats) == (b"abbc", 3, 1)
