@@ -18,6 +18,15 @@ def head_template(operation: str) -> bytes:
     return request_text(operation, "").replace("content-length: 0", "content-length: %d").encode()
 
 
+def read_response(stream: socket.socket) -> Response:
+    received = b""
+    while more := stream.recv(65_536):
+        received += more
+        if response := parse_response(received):
+            return response
+    raise Refused("the server has closed a connection")
+
+
 class CheapConnection:
     def __init__(self, endpoint: Endpoint) -> None:
         host, port = endpoint.address.split(":")
@@ -29,12 +38,7 @@ class CheapConnection:
         self.stream.sendall(head_template(operation) % len(encoded) + encoded)
 
     def receive(self) -> Response:
-        received = b""
-        while more := self.stream.recv(65_536):
-            received += more
-            if response := parse_response(received):
-                return response
-        raise Refused("the server has closed a connection")
+        return read_response(self.stream)
 
     def close(self) -> None:
         self.stream.close()
@@ -45,13 +49,17 @@ def batch_bodies(table: str, writes: Sequence[str]) -> list[str]:
     return [f'{{"RequestItems":{{"{table}":[{it}]}}}}' for it in batches]
 
 
+def may_be_repeated(failure: Response) -> bool:
+    is_throttled = b"Throttling" in failure.body or b"ThroughputExceeded" in failure.body
+    return is_throttled or failure.status >= HTTPStatus.INTERNAL_SERVER_ERROR
+
+
 def left_to_send(body: str, response: Response) -> str | None:
     """The body that repeats what the server has not written of a batch."""
     if response.status == HTTPStatus.OK:
         unprocessed = json.loads(response.body).get("UnprocessedItems")
         return json.dumps({"RequestItems": unprocessed}) if unprocessed else None
-    is_throttled = b"Throttling" in response.body or b"ThroughputExceeded" in response.body
-    if is_throttled or response.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+    if may_be_repeated(response):
         return body
     raise Refused(f"BatchWriteItem: {response.body[:300]!r}")
 

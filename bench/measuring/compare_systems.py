@@ -44,7 +44,8 @@ def start_secured(cluster: Cluster, with_tls: bool) -> None:
     certs = cluster.directory / "certs/cluster"
     cluster.binary.run("certs", "create", "--hosts", "localhost,127.0.0.1", str(certs.parent))
     (certs / "keys.toml").write_text(KEYS_FILE)
-    cluster.flags = ("--zookeeper-plaintext", f"--certs={certs}") if with_tls else (f"--access-keys={certs}/keys.toml",)
+    flags = ("--zookeeper-plaintext", f"--certs={certs}") if with_tls else (f"--access-keys={certs}/keys.toml",)
+    cluster.flags += flags
     cluster.start_servers()
     if with_tls:
         cluster.endpoints = [Endpoint(it.address, f"{certs}/ca.pem") for it in cluster.endpoints]

@@ -1,4 +1,4 @@
-"""Floods of puts in the protocols that wrk can't speak: etcd's gRPC, and that of Redis.
+"""Clients and floods of puts for the protocols that wrk can't speak: gRPC, and that of Redis.
 
 One thread writes the bytes itself. A library for gRPC would take much CPU time from the servers on the same cores.
 """
@@ -15,6 +15,7 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from statistics import fmean
+from typing import NamedTuple
 
 from .clients import PERCENTILES, Served, nearest_rank, shares
 from .items import ITEM_BYTES
@@ -25,9 +26,8 @@ DATA, HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, WINDOW_UPDATE = 0, 1, 3, 4, 6
 END_STREAM, ACK, END_HEADERS = 1, 1, 4
 WINDOW = 65_535
 FRAME_HEAD = struct.Struct(">IBI")
-CALL = {":path": "/etcdserverpb.KV/Put", ":authority": "etcd", "content-type": "application/grpc", "te": "trailers"}
+MESSAGE_HEAD_BYTES = 5
 # HPACK (RFC 7541): POST and http are in the static table. The first call adds the rest to the dynamic one.
-FIRST_HEADERS = b"\x83\x86" + "".join(f"@{len(name):c}{name}{len(it):c}{it}" for name, it in CALL.items()).encode()
 LATER_HEADERS = b"\x83\x86\xc1\xc0\xbf\xbe"
 
 # For each answer: when its put was sent, and whether it has succeeded.
@@ -42,35 +42,51 @@ def varint(number: int) -> bytes:
     return bytes([number]) if number < 128 else bytes([number & 127 | 128]) + varint(number >> 7)
 
 
-class Etcd:
-    """One connection with many calls. The caller sends and clears `output`."""
+def field(number: int, content: bytes) -> bytes:
+    """A string or bytes in a message of Protocol Buffers."""
+    return bytes([number << 3 | 2]) + varint(len(content)) + content
 
-    def __init__(self) -> None:
+
+class Ended(NamedTuple):
+    stream: int
+    # None if the call has failed.
+    message: bytes | None
+
+
+class Grpc:
+    """One connection with many calls of one method. The caller sends and clears `output`."""
+
+    def __init__(self, path: str) -> None:
+        fields = {":path": path, ":authority": "localhost", "content-type": "application/grpc", "te": "trailers"}
+        literals = "".join(f"@{len(name):c}{name}{len(it):c}{it}" for name, it in fields.items())
+        self.first_headers = b"\x83\x86" + literals.encode()
         self.output = bytearray(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0))
         self.input = b""
         self.next_stream, self.window, self.consumed = 1, WINDOW, 0
-        self.sent: dict[int, float] = {}
-        self.with_message: set[int] = set()
+        # What each running call has received.
+        self.running: dict[int, bytes] = {}
         # Messages that wait for the window, with their streams.
         self.waiting: list[tuple[int, bytes]] = []
 
-    def put(self, key: bytes, value: bytes, now: float) -> None:
-        message = b"\x0a%b%b\x12%b%b" % (varint(len(key)), key, varint(len(value)), value)
-        self.waiting.append((self.next_stream, len(message).to_bytes(5) + message))
-        self.sent[self.next_stream] = now
+    def call(self, message: bytes) -> int:
+        """Returns its stream. The message must fit into one frame."""
+        stream = self.next_stream
         self.next_stream += 2
+        self.waiting.append((stream, len(message).to_bytes(MESSAGE_HEAD_BYTES) + message))
+        self.running[stream] = b""
         self.send_waiting()
+        return stream
 
     def send_waiting(self) -> None:
         while self.waiting and len(self.waiting[0][1]) <= self.window:
             stream, message = self.waiting.pop(0)
             self.window -= len(message)
-            self.output += frame(HEADERS, END_HEADERS, stream, FIRST_HEADERS if stream == 1 else LATER_HEADERS)
+            self.output += frame(HEADERS, END_HEADERS, stream, self.first_headers if stream == 1 else LATER_HEADERS)
             self.output += frame(DATA, END_STREAM, stream, message)
 
-    def receive(self, received: bytes) -> Answers:
+    def ended_calls(self, received: bytes) -> list[Ended]:
         self.input += received
-        answers: Answers = []
+        ended = []
         while len(self.input) >= FRAME_HEAD.size:
             length_and_kind, flags, stream = FRAME_HEAD.unpack_from(self.input)
             end, kind = FRAME_HEAD.size + (length_and_kind >> 8), length_and_kind & 255
@@ -78,23 +94,36 @@ class Etcd:
                 break
             payload, self.input = self.input[FRAME_HEAD.size : end], self.input[end:]
             if kind == DATA:
-                self.with_message.add(stream)
+                self.running[stream] += payload
                 self.consumed += len(payload)
-            elif (kind == RST_STREAM or (kind == HEADERS and flags & END_STREAM)) and stream in self.sent:
+            elif (kind == RST_STREAM or (kind == HEADERS and flags & END_STREAM)) and stream in self.running:
                 # A call that has failed ends without a message, so its headers need no decoding.
-                answers.append((self.sent.pop(stream), kind == HEADERS and stream in self.with_message))
-                self.with_message.discard(stream)
+                data = self.running.pop(stream)
+                ended.append(Ended(stream, data[MESSAGE_HEAD_BYTES:] if kind == HEADERS and data else None))
             elif kind in (SETTINGS, PING) and not flags & ACK:
                 self.output += frame(kind, ACK, 0, payload if kind == PING else b"")
             elif kind == WINDOW_UPDATE and stream == 0:
                 self.window += int.from_bytes(payload)
                 self.send_waiting()
             elif kind == GOAWAY:
-                sys.exit(f"etcd has closed a connection: {payload!r}")
+                sys.exit(f"a server of gRPC has closed a connection: {payload!r}")
         if self.consumed > WINDOW // 4:
             self.output += frame(WINDOW_UPDATE, 0, 0, self.consumed.to_bytes(4))
             self.consumed = 0
-        return answers
+        return ended
+
+
+class Etcd(Grpc):
+    def __init__(self) -> None:
+        super().__init__("/etcdserverpb.KV/Put")
+        self.sent: dict[int, float] = {}
+
+    def put(self, key: bytes, value: bytes, now: float) -> None:
+        stream = self.call(field(1, key) + field(2, value))
+        self.sent[stream] = now
+
+    def receive(self, received: bytes) -> Answers:
+        return [(self.sent.pop(it.stream), it.message is not None) for it in self.ended_calls(received)]
 
 
 class Redis:

@@ -10,7 +10,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from pathlib import Path
 from statistics import median
@@ -201,9 +201,12 @@ def share_of_a_core(pids: list[int], settle_seconds: float, seconds: float) -> f
 
 
 class Binary:
-    def __init__(self, path: str, *variables: str, addresses: Addresses = ADDRESSES) -> None:
-        """`variables` are for the environment of servers, each as NAME=VALUE."""
+    def __init__(
+        self, path: str, *variables: str, addresses: Addresses = ADDRESSES, launcher: Sequence[str] = ()
+    ) -> None:
+        """`variables` are for the environment of servers, each as NAME=VALUE. The command `launcher` runs them."""
         self.path, self.variables, self.addresses = path, variables, addresses
+        self.launcher = launcher
         self.command = [path, "--router", f"http://{addresses.router}", "--output", "json"]
 
     def run(self, *arguments: str) -> str:
@@ -220,7 +223,7 @@ class Binary:
 
     @contextmanager
     def server(self, role: str, *flags: str) -> Iterator[Process]:
-        command = ["env", *self.variables, self.path, role, "--admin-listen", free_address(), *flags]
+        command = ["env", *self.variables, *self.launcher, self.path, role, "--admin-listen", free_address(), *flags]
         if role != "dev":
             command += ["--zookeeper", f"{self.addresses.zookeeper}/bench"]
         with started(command) as process:

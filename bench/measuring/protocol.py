@@ -56,7 +56,7 @@ def signed(unsigned: dict[str, str], body: str, key: Key = KEY, service: str = "
     fields = unsigned | {
         "amz-sdk-invocation-id": str(uuid.uuid4()),
         "amz-sdk-request": unsigned.get("amz-sdk-request", "attempt=1; max=3"),
-        "content-length": str(len(body)),
+        "content-length": str(len(body.encode())),
         "host": "localhost",
         "x-amz-content-sha256": content,
         "x-amz-date": date,
