@@ -114,7 +114,7 @@ impl<'a> File<'a> {
             file.has_quoted_headings = (0..file.row.len()).all(|it| file.start.is_quoted(it));
             let has_blank = |it| file.row[it].starts_with(b" ") && !file.start.is_quoted(it);
             file.is_padded = (1..file.row.len()).all(has_blank);
-            let has_type = |it| str::from_utf8(it).ok().and_then(with_type).is_some();
+            let has_type = |it| str::from_utf8(it).is_ok_and(|it| is_typed_heading(it, schema));
             file.is_download = file.has_quoted_headings
                 && !file.row.iter().all(has_type)
                 && raw.starts_with(texts::BOM)
@@ -244,9 +244,8 @@ fn columns(header: &ByteRecord, csv: &Csv, schema: &Schema) -> Result<Vec<Column
         .map(|cell| str::from_utf8(cell).map(str::trim));
     let cells: Vec<_> = cells.collect::<Result<_, _>>().map_err(|_| NO_UTF_8)?;
     // A single name like `volume (L)` is only a name.
-    let is_key = |cell: &str| schema.keys.iter().any(|it| it.0 == cell);
     let mut headings = cells.iter().filter(|cell| !cell.is_empty());
-    let untyped = headings.find(|cell| with_type(cell).is_none() || is_key(cell));
+    let untyped = headings.find(|cell| !is_typed_heading(cell, schema));
     for cell in &cells {
         let declared = with_type(cell).filter(|_| untyped.is_none());
         let name = declared.map_or(*cell, |it| it.0);
@@ -291,6 +290,11 @@ fn columns(header: &ByteRecord, csv: &Csv, schema: &Schema) -> Result<Vec<Column
         }
     }
     Ok(columns)
+}
+
+/// Whether a heading ends with a type. That may also be a part of a key's name.
+fn is_typed_heading(cell: &str, schema: &Schema) -> bool {
+    with_type(cell).is_some() && schema.keys.iter().all(|(name, _)| name != cell)
 }
 
 /// The name and the type in `price (N)`, as AWS's older console names a column.
