@@ -59,7 +59,7 @@ proptest! {
 fn each_byte_is_escaped_or_refused_at_each_place() {
     for byte in 0..=u8::MAX {
         for place in 0..=2 * BLOCK {
-            for others in [b'a', b'"'] {
+            for others in *b"a\"" {
                 let mut text = [others; 2 * BLOCK + 1];
                 text[place] = byte;
                 assert_like_serde(&text);
