@@ -82,9 +82,8 @@ pub(crate) fn to_json_within<'a>(
     items: impl IntoIterator<Item = &'a ItemJson>,
     most: usize,
 ) -> Option<Vec<u8>> {
-    // Short values double their size as JSON. A large item mostly consists of long ones.
-    let lengths = items.into_iter().map(|it| it.0.as_bytes().len());
-    let bytes: usize = lengths.map(|it| it + it / 2 + it.min(512)).sum();
+    let items = items.into_iter().map(|it| it.0.as_bytes());
+    let bytes: usize = items.map(|it| items::json::usual_length(it)).sum();
     let body = RefCell::new(Vec::with_capacity(128 + bytes));
     let formatter = Items { body: &body, most };
     let mut serializer = serde_json::Serializer::with_formatter(Buffer(&body), formatter);
