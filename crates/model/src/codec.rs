@@ -46,11 +46,11 @@ pub fn decode<'de, T: Deserialize<'de>>(source: &'de Bytes) -> Result<T, Malform
     }
 }
 
-/// Clears [`SOURCE`] when the decoding ends.
-struct Source;
+/// While it exists, [`shared`] fields are slices of its buffer.
+pub(crate) struct Source;
 
 impl Source {
-    fn set(source: &Bytes) -> Self {
+    pub(crate) fn set(source: &Bytes) -> Self {
         SOURCE.set(Some(source.clone()));
         Self
     }

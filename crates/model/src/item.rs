@@ -1,9 +1,9 @@
 //! Items as a shard stores them, and their encoding.
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Timestamp, TransactionId, VersionedValue};
+use crate::{Action, Timestamp, TransactionId, VersionedValue, codec};
 
 /// A shard's sequence number of changes. Each applied command that changes something gets the next
 /// one.
@@ -24,7 +24,7 @@ impl Lsn {
 }
 
 /// The state that a shard stores for a key.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Item {
     /// The value. `None` is the placeholder that a prepared transaction leaves on an absent key;
     /// reads never return it.
@@ -70,31 +70,50 @@ impl Item {
     /// [postcard](https://postcard.jamesmunns.com)'s wire format. Equal items must have equal
     /// bytes, because replicas compare hashes of their content.
     pub fn encode(&self) -> Bytes {
-        let value_len = self.value.as_ref().map_or(0, Bytes::len);
-        let intent_len = match self.intent.as_ref().map(|intent| &intent.action) {
-            Some(Action::Put(value)) => value.len() + 40,
-            _ => 0,
+        codec::encode(&(FORMAT, self))
+    }
+
+    /// The inverse of [`Item::encode`]. Its values are slices of `stored`.
+    pub fn decode(stored: &Bytes) -> Result<Self, ItemDecodeError> {
+        let _source = codec::Source::set(stored);
+        let fields = Fields::decode(stored)?;
+        Ok(Self {
+            value: fields.value.map(|it| stored.slice_ref(it)),
+            timestamp: fields.timestamp,
+            lsn: fields.lsn,
+            intent: fields.intent,
+        })
+    }
+
+    /// What a read sees of a stored item. The value keeps the buffer of `stored`.
+    pub fn visible(mut stored: Bytes) -> Result<Option<VersionedValue>, ItemDecodeError> {
+        let fields = Fields::decode(&stored)?;
+        let (Some(value), Lsn(version)) = (fields.value, fields.lsn) else {
+            return Ok(None);
         };
-        let mut buffer = Vec::with_capacity(value_len + intent_len + 40);
-        buffer.push(FORMAT);
-        // Serialising plain structs into a growing vector can't fail.
-        postcard::serialize_with_flavor(self, buffer).map_or_default(Bytes::from)
+        let start = value.as_ptr().addr() - stored.as_ptr().addr();
+        let len = value.len();
+        stored.advance(start);
+        stored.truncate(len);
+        Ok(Some(VersionedValue {
+            value: stored,
+            version,
+        }))
     }
+}
 
-    /// The inverse of [`Item::encode`].
-    pub fn decode(bytes: &[u8]) -> Result<Self, ItemDecodeError> {
-        Self::fields(bytes)
-    }
+/// An [`Item`] that borrows its value.
+#[derive(Deserialize)]
+struct Fields<'a> {
+    #[serde(borrow)]
+    value: Option<&'a [u8]>,
+    timestamp: Timestamp,
+    lsn: Lsn,
+    intent: Option<Intent>,
+}
 
-    /// What a read sees of a stored item. The value is a slice of `stored`.
-    pub fn visible(stored: &Bytes) -> Result<Option<VersionedValue>, ItemDecodeError> {
-        let (value, Timestamp(_), Lsn(version), _): (Option<&[u8]>, _, _, Option<Intent>) =
-            Self::fields(stored)?;
-        let value = value.map(|it| stored.slice_ref(it));
-        Ok(value.map(|value| VersionedValue { value, version }))
-    }
-
-    fn fields<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, ItemDecodeError> {
+impl<'a> Fields<'a> {
+    fn decode(bytes: &'a [u8]) -> Result<Self, ItemDecodeError> {
         match bytes.split_first() {
             None => Err(ItemDecodeError::Empty),
             Some((&FORMAT, rest)) => match postcard::take_from_bytes(rest) {
@@ -137,7 +156,7 @@ mod tests {
         ) {
             let item = Item { value, timestamp: Timestamp(timestamp), lsn: Lsn(lsn), intent };
             let visible = item.value.clone().map(|value| VersionedValue { value, version: lsn });
-            prop_assert_eq!(Item::visible(&item.encode()), Ok(visible));
+            prop_assert_eq!(Item::visible(item.encode()), Ok(visible));
             prop_assert_eq!(Item::decode(&item.encode()), Ok(item));
         }
 
@@ -145,7 +164,7 @@ mod tests {
         fn any_bytes_are_decoded_or_refused_but_never_panic(
             bytes in proptest::collection::vec(any::<u8>(), 0..100),
         ) {
-            let _ = Item::decode(&bytes);
+            let _ = Item::decode(&bytes.into());
         }
     }
 
@@ -163,12 +182,12 @@ mod tests {
     #[test]
     fn an_item_of_a_newer_format_is_named() {
         assert_eq!(
-            Item::decode(&[9, 1, 2]),
+            Item::decode(&vec![9, 1, 2].into()),
             Err(ItemDecodeError::UnknownFormat(9))
         );
-        assert_eq!(Item::decode(&[]), Err(ItemDecodeError::Empty));
+        assert_eq!(Item::decode(&Bytes::new()), Err(ItemDecodeError::Empty));
         assert!(matches!(
-            Item::decode(&[1, 1, 50]),
+            Item::decode(&vec![1, 1, 50].into()),
             Err(ItemDecodeError::Malformed(_))
         ));
     }

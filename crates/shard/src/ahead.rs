@@ -204,7 +204,7 @@ impl List<'_> {
     /// Unless the `whole` item is needed, its summary is enough.
     fn item(&mut self, key: &Key, whole: bool) {
         let at = self.machine.item_key(key);
-        if whole || self.known.get(&at).is_none() {
+        if whole || self.known.get(self.known.id(&at)).is_none() {
             self.keys.push(at);
         }
     }

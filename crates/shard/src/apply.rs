@@ -27,7 +27,7 @@ use super::derived::HotRecords;
 use super::error::{Broken, damaged};
 use super::outcome::Applied;
 use super::responses::{self, Responses};
-use super::summary::{Known, Old};
+use super::summary::{Known, Old, SummaryId};
 use super::window::{RequestWindow, Seen};
 use super::work::Work;
 use super::written::{self, ItemWritten};
@@ -226,18 +226,16 @@ pub(super) struct Step<'a> {
     pub(super) absent_token: Cell<Option<u128>>,
 }
 
-/// An item from the store or from the current batch.
-pub(super) struct Stored {
-    pub(super) item: Item,
-    pub(super) old: Old,
-}
-
 /// The content of a key, as far as a write needs it.
+#[derive(Default)]
 pub(super) struct Found {
     /// The metadata. `None` if there is nothing.
     pub(super) old: Option<Old>,
-    /// The whole content, if it was read.
+    /// The whole content, if it was read. Its values may be slices of a large block, so a response
+    /// must copy them.
     pub(super) item: Option<Item>,
+    /// The id of the key's summary, if the look-up has computed it.
+    id: Option<SummaryId>,
 }
 
 impl Found {
@@ -508,8 +506,7 @@ impl Step<'_> {
         timestamp: Timestamp,
         lsn: Lsn,
     ) -> Result<Lsn, Broken> {
-        let old = found.old;
-        let visible = old.and_then(|old| old.version);
+        let visible = found.old.and_then(|old| old.version);
         self.raise_highest(timestamp);
         match action {
             Action::Put(value) => {
@@ -526,7 +523,7 @@ impl Step<'_> {
                     lsn,
                     intent: None,
                 };
-                self.replace(at, old, Some(new));
+                self.replace(at, found, Some(new));
                 Ok(lsn)
             }
             Action::Delete => {
@@ -536,19 +533,19 @@ impl Step<'_> {
                     self.meta.last_lsn = lsn;
                     self.meta.deletes.note(key.whole_hash(), lsn);
                 }
-                if old.is_some() {
+                if found.old.is_some() {
                     let left = if mutant!(DeleteLeavesPlaceholder) {
-                        self.load(&at)?.map(placeholder)
+                        self.load(&at)?.item.map(placeholder)
                     } else {
                         None
                     };
-                    self.replace(at, old, left);
+                    self.replace(at, found, left);
                 }
                 Ok(Lsn(0))
             }
             // An update was evaluated before, and is a put or nothing by now.
             Action::Keep | Action::Update(_) => {
-                self.keep(at, old, timestamp)?;
+                self.keep(at, found, timestamp)?;
                 Ok(Lsn(0))
             }
         }
@@ -556,8 +553,8 @@ impl Step<'_> {
 
     /// Leaves an item as it is, except for its timestamp. The timestamp proves that a transaction
     /// was committed which only checked this item.
-    fn keep(&mut self, at: Bytes, old: Option<Old>, timestamp: Timestamp) -> Result<(), Broken> {
-        let Some(Stored { mut item, .. }) = self.load(&at)? else {
+    fn keep(&mut self, at: Bytes, found: &Found, timestamp: Timestamp) -> Result<(), Broken> {
+        let Some(mut item) = self.whole_item(&at, found)? else {
             self.note_absent(timestamp);
             return Ok(());
         };
@@ -569,7 +566,7 @@ impl Step<'_> {
         if kept.is_none() {
             self.note_absent(timestamp);
         }
-        self.replace(at, old, kept);
+        self.replace(at, found, kept);
         Ok(())
     }
 
@@ -595,32 +592,43 @@ impl Step<'_> {
 
     /// The content of a stored key: all of it, or only the metadata, which may come from the cache.
     pub(super) fn find(&mut self, at: &[u8], whole: bool) -> Result<Found, Broken> {
-        let known = if whole || self.derives() {
-            None
-        } else {
-            self.known.get(at)
-        };
-        let (old, item) = match known {
-            Some(old) => (Some(old), None),
-            None => self
-                .load(at)?
-                .map(|stored| (stored.old, stored.item))
-                .unzip(),
+        let id = (!whole && !self.derives()).then(|| self.known.id(at));
+        let found = match id.and_then(|id| self.known.get(id)) {
+            Some(old) => Found {
+                old: Some(old),
+                item: None,
+                id,
+            },
+            None => Found {
+                id,
+                ..self.load(at)?
+            },
         };
         if whole {
-            self.work.read += old.map_or(0, |old| old.count.bytes);
+            self.work.read += found.old.map_or(0, |old| old.count.bytes);
         }
-        Ok(Found { old, item })
+        Ok(found)
     }
 
-    /// The complete item under a stored key.
-    pub(super) fn load(&self, at: &[u8]) -> Result<Option<Stored>, Broken> {
+    /// The whole content of a stored key.
+    pub(super) fn load(&self, at: &[u8]) -> Result<Found, Broken> {
         let Some(encoded) = self.stored(at)? else {
-            return Ok(None);
+            return Ok(Found::default());
         };
         let item = Item::decode(&encoded).map_err(|error| damaged(self.shard, &error))?;
-        let old = Old::of(at, &item, &encoded);
-        Ok(Some(Stored { item, old }))
+        Ok(Found {
+            old: Some(Old::of(at, &item, &encoded)),
+            item: Some(item),
+            id: None,
+        })
+    }
+
+    /// The item that was found under a stored key. It needs a look-up only if a summary has answered.
+    pub(super) fn whole_item(&self, at: &[u8], found: &Found) -> Result<Option<Item>, Broken> {
+        if found.old.is_some() && found.item.is_none() {
+            return Ok(self.load(at)?.item);
+        }
+        Ok(found.item.clone())
     }
 
     /// Replaces a record that is no item, but part of the content hash. `old` is its present value.
@@ -634,7 +642,8 @@ impl Step<'_> {
     }
 
     /// Replaces the item under a stored key. Every change of an item goes through this function.
-    pub(super) fn replace(&mut self, at: Bytes, old: Option<Old>, new: Option<Item>) {
+    pub(super) fn replace(&mut self, at: Bytes, found: &Found, new: Option<Item>) {
+        let old = found.old;
         let new = new.map(|item| {
             let encoded = item.encode();
             (Old::of(&at, &item, &encoded), encoded)
@@ -646,7 +655,8 @@ impl Step<'_> {
         let is_cached = !self.is_bulk || old.is_some();
         if is_cached && (now.is_some() || !mutant!(SummaryOutlivesDelete)) {
             let summary = now.filter(|_| !self.derives());
-            self.known.replace(&at, summary);
+            let id = found.id.unwrap_or_else(|| self.known.id(&at));
+            self.known.replace(id, summary);
         }
         match new {
             Some((_, encoded)) => self.batch.put(at, encoded),
@@ -668,9 +678,6 @@ enum Admission {
 }
 
 /// Only for a mutant: a delete that wrongly leaves a placeholder.
-fn placeholder(old: Stored) -> Item {
-    Item {
-        value: None,
-        ..old.item
-    }
+fn placeholder(old: Item) -> Item {
+    Item { value: None, ..old }
 }

@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use storage::keys::Derived;
 use storage::meta::PreparedRecord;
 
-use super::apply::{APPLIED, Found, Step};
+use super::apply::{APPLIED, Step};
 use super::clock::is_ahead;
 use super::command::EntryFormat;
 use super::error::{Broken, damaged};
@@ -216,14 +216,13 @@ impl Step<'_> {
         let record = Derived::Cursor(source);
         let mut cursor: Cursor = self.record(&record)?.unwrap_or_default();
         writes.retain(|write| write.position > cursor.position || mutant!(LoadIgnoresCursor));
-        self.in_bulk(writes, |step, at, old, write| {
+        self.in_bulk(writes, |step, at, found, write| {
             let action = if write.entry.is_empty() {
                 Action::Delete
             } else {
                 Action::Put(write.entry)
             };
-            step.write(at, &Found { old, item: None }, &write.key, action)
-                .map(drop)
+            step.write(at, found, &write.key, action).map(drop)
         })?;
         if last > cursor.position {
             cursor.position = last;

@@ -9,16 +9,15 @@ use model::IndexWrite;
 use storage::keys;
 
 use super::ahead::read_ahead;
-use super::apply::Step;
+use super::apply::{Found, Step};
 use super::error::Broken;
-use super::summary::Old;
 
 impl Step<'_> {
     /// Calls `apply` for each write, with its stored key and the present content of that key.
     pub(super) fn in_bulk(
         &mut self,
         writes: Vec<IndexWrite>,
-        apply: impl Fn(&mut Self, Bytes, Option<Old>, IndexWrite) -> Result<(), Broken>,
+        apply: impl Fn(&mut Self, Bytes, &Found, IndexWrite) -> Result<(), Broken>,
     ) -> Result<(), Broken> {
         let at = |write: &IndexWrite| keys::item(self.shard, self.generation, &write.key);
         let stored: Vec<_> = writes.iter().map(at).collect();
@@ -40,8 +39,12 @@ impl Step<'_> {
         self.is_bulk = true;
         for (at, write) in stored.into_iter().zip(writes) {
             let is_new = are_new && (self.batch.get(&at).is_none() || mutant!(BulkMissesOwnWrites));
-            let old = if is_new { None } else { self.load(&at)? };
-            apply(self, at, old.map(|it| it.old), write)?;
+            let found = if is_new {
+                Found::default()
+            } else {
+                self.load(&at)?
+            };
+            apply(self, at, &found, write)?;
         }
         self.is_bulk = false;
         Ok(())

@@ -64,18 +64,15 @@ impl Step<'_> {
 
     /// The visible item under a stored key.
     pub(super) fn visible(&mut self, at: &[u8]) -> Result<Option<EncodedItem>, Broken> {
-        let value = self.load(at)?.and_then(|stored| stored.item.value);
-        self.work.read += value.as_ref().map_or(0, |value| value.len() as u64);
-        Ok(value.map(EncodedItem::from_bytes))
+        let found = self.load(at)?;
+        self.visible_in(at, &found)
     }
 
-    /// The same without a second look-up, if `found` has the answer. It counts the same work.
+    /// The same without a second look-up, if `found` has the answer.
     fn visible_in(&mut self, at: &[u8], found: &Found) -> Result<Option<EncodedItem>, Broken> {
-        if found.old.is_some() && found.item.is_none() {
-            return self.visible(at);
-        }
-        self.work.read += found.value().map_or(0, |value| value.len() as u64);
-        Ok(found.value().cloned().map(EncodedItem::from_bytes))
+        let value = self.whole_item(at, found)?.and_then(|item| item.value);
+        self.work.read += value.as_ref().map_or(0, |value| value.len() as u64);
+        Ok(value.map(EncodedItem::from_bytes))
     }
 
     /// Why the table's indexes don't allow a write, whose result is `action`.

@@ -99,7 +99,8 @@ impl Step<'_> {
         };
         let size = |item: &Option<EncodedItem>| item.as_ref().map_or(0, EncodedItem::size);
         let bytes = size(&old).max(size(&new)) as u32;
-        let image = image(returns, &write.action, old, new).map(EncodedItem::into_bytes);
+        let image = image(returns, &write.action, old, new);
+        let image = image.map(|it| Bytes::copy_from_slice(it.as_bytes()));
         let version = self.write(at, &found, &write.key, action)?;
         let has_image = image.is_some();
         let response = Response::Written(Written {
@@ -160,7 +161,8 @@ impl Step<'_> {
 /// The item of a failed condition, if the write asked for it.
 pub(super) fn failed_item(write: &Write, found: &Found) -> Option<Bytes> {
     let wanted = write.returns.is_some_and(|returns| returns.failed);
-    found.value().filter(|_| wanted).cloned()
+    let item = found.value().filter(|_| wanted);
+    item.map(|it| Bytes::copy_from_slice(it))
 }
 
 /// The state of the item that a write returns. `None` if it has no attributes.

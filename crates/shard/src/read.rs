@@ -23,6 +23,7 @@
 //!   reads may return. A consistent read waits for the state machine and therefore runs after the
 //!   reload.
 
+mod copies;
 mod items;
 mod page;
 mod stream;
@@ -150,7 +151,7 @@ impl ReadHandle {
     pub fn get(&self, key: &Key) -> Result<Option<VersionedValue>, ReadError> {
         let shard = self.shared.shard;
         match self.stored(|generation| keys::item(shard, generation, key))? {
-            Some(stored) => self.value(&stored),
+            Some(stored) => self.value(stored),
             None => Ok(None),
         }
     }
@@ -160,7 +161,7 @@ impl ReadHandle {
         let Shared { store, shard, .. } = &*self.shared;
         let generation = self.shared.generation.load(Ordering::Acquire);
         let stored = store.get_cached(&keys::item(*shard, generation, key))?;
-        Some(self.value(&stored))
+        Some(self.value(stored))
     }
 
     /// Like [`Self::get_cached`], but it searches all of the store's memory, and so can tell that a
@@ -172,7 +173,7 @@ impl ReadHandle {
             .get_at_once(&keys::item(*shard, generation, key))
             .ok()?
         {
-            return Some(self.value(&stored));
+            return Some(self.value(stored));
         }
         let current = current_generation(&*store.cached_view()?, *shard).ok()??;
         (current == generation || mutant!(OldGenerationRead)).then_some(Ok(None))
@@ -234,7 +235,7 @@ impl ReadHandle {
         }))
     }
 
-    fn value(&self, stored: &Bytes) -> Result<Option<VersionedValue>, ReadError> {
+    fn value(&self, stored: Bytes) -> Result<Option<VersionedValue>, ReadError> {
         Ok(visible(self.shared.shard, stored)?)
     }
 

@@ -124,10 +124,11 @@ impl Searcher {
     }
 
     fn decode(&self, stored: Option<&Bytes>) -> Result<EncodedItem, ReadError> {
-        let item = stored.map(|it| Item::decode(it)).transpose();
+        let item = stored.map(Item::decode).transpose();
         let item = item.map_err(|error| damaged(self.shard, &error))?;
         let value = item.and_then(|it| it.value).unwrap_or_default();
-        Ok(EncodedItem::from_bytes(value))
+        // A hit must not keep its whole block in memory.
+        Ok(EncodedItem::from_bytes(Bytes::copy_from_slice(&value)))
     }
 
     /// Visits the entries of one step. Returns false at the end of the scan.

@@ -20,13 +20,13 @@
 //!
 //! # Caveats
 //!
-//! * A key is represented by 128 bits of a hash with a secret of the process (two SipHashes). So
-//!   clients can't choose keys that collide. Among 2^17 keys, a random collision has a probability
-//!   of 2^-95.
+//! * A key is represented by 128 bits of a hash with a secret of the process: the SipHash of the key,
+//!   and that of the key with one more byte. So clients can't choose keys that collide. Among 2^17
+//!   keys, a random collision has a probability of 2^-95.
 //! * If a batch could not be written, the cache still contains its changes. That is harmless,
 //!   because the state machine applies nothing more in that life.
 
-use std::hash::{BuildHasher as _, RandomState};
+use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::sync::Arc;
 
 use locks::{Mutex, MutexGuard};
@@ -106,8 +106,10 @@ impl Summary {
 }
 
 /// Identifies an item in one life of a state machine.
-type Id = [u64; 2];
-type Kept = Cache<Id, Summary>;
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct SummaryId(u64, u64);
+
+type Kept = Cache<SummaryId, Summary>;
 
 /// The cache of the state machines of one applier. See the [module](self).
 #[derive(Clone)]
@@ -115,7 +117,7 @@ pub struct Summaries(Arc<Mutex<Shared>>);
 
 struct Shared {
     kept: Kept,
-    secrets: [RandomState; 2],
+    secret: RandomState,
     lives: u64,
 }
 
@@ -134,7 +136,7 @@ impl Summaries {
     fn with_capacity(items: usize) -> Self {
         Self(Arc::new(Mutex::new(Shared {
             kept: cache(items),
-            secrets: [RandomState::new(), RandomState::new()],
+            secret: RandomState::new(),
             lives: 0,
         })))
     }
@@ -206,20 +208,23 @@ pub(super) struct Known<'a> {
 }
 
 impl Known<'_> {
-    fn id(&self, at: &[u8]) -> Id {
-        let secrets = &self.shared.secrets;
-        [0, 1].map(|half: usize| secrets[half].hash_one((self.life, at)))
+    /// The id of a stored key. Both halves share one pass over the key.
+    pub(super) fn id(&self, at: &[u8]) -> SummaryId {
+        let mut hasher = self.shared.secret.build_hasher();
+        hasher.write_u64(self.life);
+        hasher.write(at);
+        let first = hasher.finish();
+        hasher.write_u8(0);
+        SummaryId(first, hasher.finish())
     }
 
     /// The metadata of a key's content, if it is cached.
-    pub(super) fn get(&self, at: &[u8]) -> Option<Old> {
-        let summary = self.shared.kept.get(&self.id(at));
-        summary.copied().map(Summary::old)
+    pub(super) fn get(&self, id: SummaryId) -> Option<Old> {
+        self.shared.kept.get(&id).copied().map(Summary::old)
     }
 
     /// Records the new content of a key, or `None` if it was deleted.
-    pub(super) fn replace(&mut self, at: &[u8], new: Option<Old>) {
-        let id = self.id(at);
+    pub(super) fn replace(&mut self, id: SummaryId, new: Option<Old>) {
         match new.and_then(Summary::of) {
             Some(summary) => self.shared.kept.insert(id, summary),
             None => {
@@ -249,10 +254,11 @@ mod tests {
     fn what_was_written_is_known_until_something_else_is_there() {
         let life = Summaries::of_one().begin_life();
         let mut known = life.lock();
-        assert_eq!(known.get(b"key"), None);
-        known.replace(b"key", Some(old(1)));
-        known.replace(b"key", Some(old(2)));
-        assert_eq!(known.get(b"key"), Some(old(2)));
+        let id = known.id(b"key");
+        assert_eq!(known.get(id), None);
+        known.replace(id, Some(old(1)));
+        known.replace(id, Some(old(2)));
+        assert_eq!(known.get(id), Some(old(2)));
         let others = [
             None,
             Some(Old {
@@ -265,9 +271,9 @@ mod tests {
             }),
         ];
         for other in others {
-            known.replace(b"key", Some(old(2)));
-            known.replace(b"key", other);
-            assert_eq!(known.get(b"key"), None, "{other:?}");
+            known.replace(id, Some(old(2)));
+            known.replace(id, other);
+            assert_eq!(known.get(id), None, "{other:?}");
         }
     }
 
@@ -275,11 +281,17 @@ mod tests {
     fn a_life_knows_nothing_of_another() {
         let summaries = Summaries::default();
         let (mut one, other) = (summaries.begin_life(), summaries.begin_life());
-        one.lock().replace(b"key", Some(old(1)));
-        assert_eq!(other.lock().get(b"key"), None);
-        assert_eq!(one.lock().get(b"key"), Some(old(1)));
+        let get = |life: &Life| {
+            let known = life.lock();
+            known.get(known.id(b"key"))
+        };
+        let id = one.lock().id(b"key");
+        assert_ne!(id.0, id.1);
+        one.lock().replace(id, Some(old(1)));
+        assert_eq!(get(&other), None);
+        assert_eq!(get(&one), Some(old(1)));
         one.begin_anew();
-        assert_eq!(one.lock().get(b"key"), None);
+        assert_eq!(get(&one), None);
     }
 
     #[test]
@@ -287,11 +299,14 @@ mod tests {
         let summaries = Summaries::with_capacity(100);
         let life = summaries.begin_life();
         let mut known = life.lock();
-        for number in 0..10_000u64 {
-            known.replace(&number.to_be_bytes(), Some(old(number)));
+        let ids: Vec<_> = (0..10_000u64)
+            .map(|it| known.id(&it.to_be_bytes()))
+            .collect();
+        for (number, id) in (0..).zip(&ids) {
+            known.replace(*id, Some(old(number)));
         }
-        let kept = (0..10_000u64).filter(|number| known.get(&number.to_be_bytes()).is_some());
+        let kept = ids.iter().filter(|id| known.get(**id).is_some());
         assert!((50..=100).contains(&kept.count()));
-        assert!(size_of::<(Id, Summary)>() <= 56);
+        assert!(size_of::<(SummaryId, Summary)>() <= 56);
     }
 }

@@ -240,7 +240,10 @@ impl Step<'_> {
         };
         self.take_token(token, transaction, false)?;
         for Accepted {
-            at, found, action, ..
+            at,
+            mut found,
+            action,
+            ..
         } in accepted
         {
             let intent = Intent {
@@ -248,8 +251,8 @@ impl Step<'_> {
                 timestamp,
                 action,
             };
-            let item = with_intent(found.item, intent);
-            self.replace(at, found.old, Some(item));
+            let item = with_intent(found.item.take(), intent);
+            self.replace(at, &found, Some(item));
         }
         self.replace_record(transaction, Some(record.encode()));
         self.transactions.push((transaction, true));
@@ -358,28 +361,21 @@ impl Step<'_> {
         lsn: Lsn,
     ) -> Result<(), Broken> {
         let at = keys::item(self.shard, self.generation, key);
-        let old = self.load(&at)?;
+        let mut found = self.load(&at)?;
         let own = |intent: &Intent| intent.transaction == transaction;
-        let intent = old.as_ref().and_then(|old| old.item.intent.clone());
-        let (Some(old), Some(intent)) = (old, intent.filter(own)) else {
+        let intent = found.item.as_mut().and_then(|item| item.intent.take());
+        let (Some(old), Some(intent)) = (found.old, intent.filter(own)) else {
             let lacking =
                 format!("transaction {transaction} is prepared and an item has no intent");
             return Err(damaged(self.shard, &lacking).into());
         };
         if decision == Decision::Committed {
-            let timestamp = self.timestamp_of_commit(intent.timestamp, old.old);
-            let found = Found {
-                old: Some(old.old),
-                item: Some(old.item),
-            };
+            let timestamp = self.timestamp_of_commit(intent.timestamp, old);
             self.act(at, &found, key, intent.action, timestamp, lsn)?;
         } else {
-            let stays = old.item.value.is_some() || mutant!(CancelLeavesPlaceholder);
-            let new = stays.then(|| Item {
-                intent: None,
-                ..old.item.clone()
-            });
-            self.replace(at, Some(old.old), new);
+            let stays = |item: &Item| item.value.is_some() || mutant!(CancelLeavesPlaceholder);
+            let new = found.item.take().filter(stays);
+            self.replace(at, &found, new);
         }
         Ok(())
     }
@@ -430,9 +426,9 @@ impl Step<'_> {
         keys: &[Key],
     ) -> Result<TransactionState, Broken> {
         for key in keys {
-            let old = self.load(&keys::item(self.shard, self.generation, key))?;
-            let visible = old.filter(|old| old.item.value.is_some());
-            let last = visible.map_or(self.meta.max_delete_timestamp, |old| old.item.timestamp);
+            let found = self.load(&keys::item(self.shard, self.generation, key))?;
+            let visible = found.item.filter(|item| item.value.is_some());
+            let last = visible.map_or(self.meta.max_delete_timestamp, |item| item.timestamp);
             if last < timestamp {
                 return Ok(TransactionState::Unknown);
             }

@@ -11,7 +11,7 @@ use storage::keys::{self, Derived};
 use storage::meta::ContentHash;
 use storage::state::Scan;
 
-use super::apply::{APPLIED, Step};
+use super::apply::{APPLIED, Found, Step};
 use super::archiving;
 use super::command::EntryFormat;
 use super::configured::{Configured, decode, encode};
@@ -280,9 +280,9 @@ impl Step<'_> {
         let mut cursor: Cursor = self.record(&record)?.unwrap_or_default();
         let before = self.meta.content;
         writes.retain(|write| write.position > cursor.position || mutant!(CursorIgnored));
-        let apply = |step: &mut Self, at, old, write: IndexWrite| {
+        let apply = |step: &mut Self, at, found: &Found, write: IndexWrite| {
             let new = (!write.entry.is_empty()).then(|| entry_item(write.entry));
-            step.replace(at, old, new);
+            step.replace(at, found, new);
             Ok(())
         };
         if is_backfill(&writes, last) {
@@ -290,8 +290,8 @@ impl Step<'_> {
         } else {
             for write in writes {
                 let at = keys::item(self.shard, self.generation, &write.key);
-                let old = self.find(&at, false)?.old;
-                apply(self, at, old, write)?;
+                let found = self.find(&at, false)?;
+                apply(self, at, &found, write)?;
             }
         }
         let added = self.meta.content.0.wrapping_sub(before.0);

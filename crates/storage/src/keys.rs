@@ -38,7 +38,7 @@ mod derived;
 mod marker;
 mod range;
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use model::{KeyHash, ShardId, TableId, TransactionId};
 
 pub use derived::Derived;
@@ -368,13 +368,19 @@ pub fn item(shard: ShardId, generation: u32, key: &model::Key) -> Bytes {
     with_item_key(bytes, key).into()
 }
 
-/// The inverse of [`item`], for a key from a range of items. Its parts are slices of `encoded`.
-pub fn item_key(encoded: &Bytes) -> Result<model::Key, KeyDecodeError> {
-    let (bytes, at) = (item_part(encoded), GENERATION_LEN + 1);
-    Reader { bytes, at }.item_key_with(|part| encoded.slice_ref(part))
+/// The inverse of [`item`], for a key from a range of items. Its parts share the buffer of `encoded`.
+pub fn item_key(mut encoded: Bytes) -> Result<model::Key, KeyDecodeError> {
+    let (bytes, at) = (item_part(&encoded), GENERATION_LEN + 1);
+    let (partition, _) = Reader { bytes, at }.item_key_parts()?;
+    let partition_len = partition.len();
+    encoded.advance(at + ITEM_HEAD);
+    let sort = encoded.split_off(partition_len);
+    let partition = encoded;
+    Ok(model::Key { partition, sort })
 }
 
 fn with_item_key(mut bytes: Vec<u8>, key: &model::Key) -> Vec<u8> {
+    bytes.reserve_exact(ITEM_HEAD + key.bytes());
     bytes.extend_from_slice(&key.hash().0.to_be_bytes());
     bytes.extend_from_slice(&(key.partition.len() as u16).to_be_bytes());
     bytes.extend_from_slice(&key.partition);
@@ -485,22 +491,22 @@ impl<'a> Reader<'a> {
 
     /// The inverse of [`with_item_key`]. Takes all remaining bytes.
     fn item_key(self) -> Result<model::Key, KeyDecodeError> {
-        self.item_key_with(Bytes::copy_from_slice)
+        let (partition, sort) = self.item_key_parts()?;
+        Ok(model::Key {
+            partition: Bytes::copy_from_slice(partition),
+            sort: Bytes::copy_from_slice(sort),
+        })
     }
 
-    fn item_key_with(
-        mut self,
-        keep: impl Fn(&[u8]) -> Bytes,
-    ) -> Result<model::Key, KeyDecodeError> {
+    /// The partition key and the sort key, without a copy.
+    fn item_key_parts(mut self) -> Result<(&'a [u8], &'a [u8]), KeyDecodeError> {
         let hash = KeyHash(u64::from_be_bytes(self.array()?));
         let len = u16::from_be_bytes(self.array()?);
-        let partition = keep(self.take(usize::from(len))?);
-        let sort = keep(self.bytes);
-        let key = model::Key { partition, sort };
-        if key.hash() != hash {
+        let partition = self.take(usize::from(len))?;
+        if KeyHash::of(partition) != hash {
             return Err(KeyDecodeError::WrongHash);
         }
-        Ok(key)
+        Ok((partition, self.bytes))
     }
 
     fn tag(&mut self) -> Result<u8, KeyDecodeError> {

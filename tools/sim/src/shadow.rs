@@ -112,7 +112,7 @@ impl Shadow {
     #[allow(clippy::type_complexity)]
     fn changes(&self, batch: &Batch) -> Result<(Vec<(Key, Option<Item>)>, Vec<Change>), AnyError> {
         let visible = |stored: Option<&Bytes>| {
-            let item = stored.map(|stored| Item::decode(stored)).transpose();
+            let item = stored.map(Item::decode).transpose();
             item.map(|item| item.filter(|item| item.value.is_some()))
         };
         let value = |item: &Option<Item>| item.as_ref().map(|item| item.value.clone());

@@ -267,14 +267,11 @@ fn item(shard: ShardId, (key, value): (Bytes, Bytes)) -> Result<(Key, Item), Sto
     }
 }
 
-pub(super) fn decode(shard: ShardId, bytes: &[u8]) -> Result<Item, StoreError> {
+pub(super) fn decode(shard: ShardId, bytes: &Bytes) -> Result<Item, StoreError> {
     Item::decode(bytes).map_err(|error| damaged(shard, &error))
 }
 
-pub(super) fn visible(
-    shard: ShardId,
-    stored: &Bytes,
-) -> Result<Option<VersionedValue>, StoreError> {
+pub(super) fn visible(shard: ShardId, stored: Bytes) -> Result<Option<VersionedValue>, StoreError> {
     Item::visible(stored).map_err(|error| damaged(shard, &error))
 }
 

@@ -14,6 +14,7 @@ use storage::keys::{self, Derived, Ordered};
 use storage::snapshot::current_generation;
 use storage::state::{self, StoreError};
 
+use super::copies::Copies;
 use super::items::{after_key, out_of_place, visible};
 use super::{Items, ReadHandle, Shared};
 use crate::ahead::{CHUNK, reading_ahead};
@@ -92,21 +93,13 @@ impl Items {
     ) -> Result<Page, ReadError> {
         let (shard, generation) = (self.shard, self.generation);
         let ahead = room.map_or(CHUNK.min(scan.limit as usize), |_| 0);
-        // A slice keeps its whole block, which may have a large item that the page lacks.
-        let is_small = room.is_some();
-        let keep = |it: Bytes| {
-            if is_small {
-                it
-            } else {
-                Bytes::copy_from_slice(&it)
-            }
-        };
+        let copies = room.is_none().then(Copies::default);
         let mut read = |stored: Bytes| {
             if let Some(room) = &mut room {
                 let left = room.checked_sub(ITEM_BYTES + stored.len());
                 *room = left.ok_or(ReadError::TooLarge)?;
             }
-            Ok::<_, ReadError>(visible(shard, &keep(stored))?)
+            Ok::<_, ReadError>(visible(shard, stored)?)
         };
         let IndexSource::Local {
             number,
@@ -116,10 +109,10 @@ impl Items {
             let entries = self.scan(&Ordered::items(shard, generation), scan);
             let items = entries.map(|entry| {
                 let (key, stored) = entry?;
-                let key = keys::item_key(&keep(key)).map_err(|error| damaged(shard, &error))?;
+                let key = keys::item_key(key).map_err(|error| damaged(shard, &error))?;
                 Ok((key, read(stored)?))
             });
-            return fill(scan, scan.limit, items);
+            return fill(scan, scan.limit, items, copies);
         };
         let schema = self.configured()?.ok_or(ReadError::NoIndex)?.schema;
         let index = schema.features.local.get(usize::from(number));
@@ -151,7 +144,7 @@ impl Items {
             }
             Ok((entry, item))
         });
-        fill(scan, scan.limit.min(MAX_LOCAL_ENTRIES), items)
+        fill(scan, scan.limit.min(MAX_LOCAL_ENTRIES), items, copies)
     }
 
     fn scan(&self, keys: &Ordered, scan: &Scan) -> state::PageScan<'_> {
@@ -169,10 +162,12 @@ impl Items {
     }
 }
 
+/// Without `copies`, the page has slices of the store's blocks.
 fn fill(
     scan: &Scan,
     limit: u32,
     items: impl Iterator<Item = Result<(Key, Option<VersionedValue>), ReadError>>,
+    mut copies: Option<Copies>,
 ) -> Result<Page, ReadError> {
     let mut page = Page::default();
     page.items.reserve(USUAL_ITEMS.min(limit as usize));
@@ -188,8 +183,18 @@ fn fill(
             },
             None => continue,
         };
+        let earlier = page.items.len();
         page.add((scan, limit), (key, item), &mut work)
             .map_err(ReadError::Filter)?;
+        if let Some(copies) = &mut copies {
+            if let Some((key, item)) = page.items.get_mut(earlier) {
+                copies.detach_key(key);
+                copies.detach(&mut item.value);
+            }
+            if let Some(key) = &mut page.last_key {
+                copies.detach_key(key);
+            }
+        }
         if page.last_key.is_some() {
             page.last_key.take_if(|_| mutant!(FullPageEndsScan));
             break;

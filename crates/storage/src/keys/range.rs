@@ -10,8 +10,8 @@ use model::{HashRange, Key, Partition, ShardId};
 
 use super::derived::{CHANGE, COMMIT, Derived, LOCAL_ENTRY};
 use super::{
-    KIND_ITEM, KIND_PREPARED, KIND_REQUESTS, KIND_RESPONSES, KIND_TOKEN, NODE, NODE_REPLICA,
-    NODE_SETTINGS, generation_prefix, in_generation, with_item_key,
+    ITEM_HEAD, KIND_ITEM, KIND_PREPARED, KIND_REQUESTS, KIND_RESPONSES, KIND_TOKEN, NODE,
+    NODE_REPLICA, NODE_SETTINGS, generation_prefix, in_generation, with_item_key,
 };
 
 /// Encoded keys, from the first (inclusive) to the last (exclusive).
@@ -158,7 +158,10 @@ impl Ordered {
 
     /// The stored form of a key.
     pub fn at(&self, key: &Key) -> Vec<u8> {
-        with_item_key(self.prefix.clone(), key)
+        // One byte more makes it the first key after this one.
+        let mut bytes = Vec::with_capacity(self.prefix.len() + ITEM_HEAD + key.bytes() + 1);
+        bytes.extend_from_slice(&self.prefix);
+        with_item_key(bytes, key)
     }
 
     /// The keys of one partition key whose sort keys are in a range.

@@ -235,6 +235,14 @@ proptest! {
     }
 
     #[test]
+    fn an_items_key_is_cut_from_its_encoding(key in item_key(), lost in 1..40_usize) {
+        let encoded = item(ShardId::new(1, 0), 1, &key);
+        let cut = encoded.slice(..encoded.len().saturating_sub(key.sort.len() + lost));
+        prop_assert!(super::item_key(cut).is_err());
+        prop_assert_eq!(super::item_key(encoded), Ok(key));
+    }
+
+    #[test]
     fn keys_sort_like_what_they_stand_for(a in key(), b in key()) {
         prop_assert_eq!(rank(&a).cmp(&rank(&b)), a.encode().cmp(&b.encode()));
     }
