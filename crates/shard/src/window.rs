@@ -194,7 +194,8 @@ impl RequestWindow {
         self.current.clear();
         self.known.set_clock(now_millis);
         let oldest = self.oldest_known(now_millis);
-        let newest_gone = self.known.last_before(&starting_at(oldest));
+        let too_old = oldest.checked_sub(1);
+        let newest_gone = too_old.and_then(|millis| self.known.last_through(millis));
         if let Some(request) = newest_gone {
             self.forget_through(request.issued_millis);
         }
@@ -280,15 +281,6 @@ impl RequestWindow {
     pub fn forget_through(&mut self, issued_millis: u64) {
         self.floor_millis = self.floor_millis.max(issued_millis);
         self.known.forget_through(self.floor_millis);
-    }
-}
-
-/// The smallest id with this issue time.
-fn starting_at(issued_millis: u64) -> RequestId {
-    RequestId {
-        issued_millis,
-        client: 0,
-        sequence: 0,
     }
 }
 

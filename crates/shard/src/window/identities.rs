@@ -1,95 +1,56 @@
 //! A compact, ordered collection of the request ids in a window.
 //!
-//! In an ordered map that grows at its end, the nodes are only half full, and a busy shard
-//! remembers 100,000 ids. So only the newest ids are kept in a map. Older ones are moved
-//! ("settled") to dense blocks:
+//! A busy shard remembers 100,000 ids. They arrive almost in the order of their issue times, and are
+//! forgotten from the front. An ordered map that grows at its end would leave its nodes half empty.
+//! So the ids lie in sorted *blocks* that have little spare room:
 //!
 //! ```text
-//! settled: sorted blocks of equal size                    unsettled: a map
-//! ┌──────────────┐ ┌──────────────┐ ┌──────────────┐      ┌ ─ ─ ─ ─ ─ ─ ─ ─ ─ ┐
-//! │░░░░░ forgotten│ │              │ │              │        new ones, and those that were issued
-//! └──────────────┘ └──────────────┘ └──────────────┘      └ ─ before what has settled ─ ┘
+//!   forgotten here ◀── [ 1 2 3 4 ] [ 5 6 8 9 ] [ 10 11 13 14 15 _ _ _ ] ◀── most ids arrive here
+//!                                       ▲ a late id, 7, moves only the ids of its block
 //! ```
 //!
-//! Settled ids never move again. Like all ids, they are forgotten from the front.
-//!
-//! # Caveats
-//!
-//! * An id that was issued before the newest settled one stays in the map until it is forgotten.
-//!   This happens if the write was delayed or its sender's clock is behind. The newest 3,000 ids
-//!   are never settled, so such ids are rare, unless the senders' clocks differ by more than the
-//!   time of 3,000 writes. In that case the map contains most ids.
+//! A full block is divided into two halves without spare room.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::ops::Bound;
+use std::collections::VecDeque;
 
 use model::RequestId;
 use storage::meta::Remembered;
 
-/// The number of ids per block.
-const BLOCK: usize = 1024;
-/// The minimum number of ids in the map, so that slightly delayed ids can still be settled in
-/// order.
-const UNSETTLED: usize = 3 * BLOCK;
+/// A block is divided at this number of ids.
+const BLOCK_IDS: usize = 256;
 
 /// See the [module](self).
 #[derive(Debug, Clone)]
 pub(super) struct Identities {
-    settled: VecDeque<Block>,
-    unsettled: BTreeMap<RequestId, Remembered>,
+    /// The ids ascend through all blocks. No block is empty.
+    blocks: VecDeque<Block>,
+    block_ids: usize,
     len: usize,
-    /// The size of the map at which settling is attempted.
-    settle_at: usize,
-    block: usize,
-    keep: usize,
     clock_millis: u64,
     /// The number of ids issued after `clock_millis`.
     ahead: usize,
 }
 
-/// A block of settled ids. Never empty.
-#[derive(Debug, Clone)]
-struct Block {
-    ids: Box<[RequestId]>,
-    ended: Box<[Remembered]>,
-    /// The ids before this position are forgotten. Always less than the number of ids.
-    begin: usize,
-}
+type Block = VecDeque<Known>;
 
-impl Block {
-    fn known(&self) -> &[RequestId] {
-        self.ids.get(self.begin..).unwrap_or_default()
-    }
-
-    fn first(&self) -> Option<&RequestId> {
-        self.known().first()
-    }
-
-    fn last(&self) -> Option<&RequestId> {
-        self.ids.last()
-    }
-
-    fn get(&self, id: &RequestId) -> Option<&Remembered> {
-        let at = self.known().binary_search(id).ok()?;
-        self.ended.get(self.begin + at)
-    }
+#[derive(Debug, Clone, PartialEq)]
+struct Known {
+    id: RequestId,
+    ended: Remembered,
 }
 
 impl Default for Identities {
     fn default() -> Self {
-        Self::with(BLOCK, UNSETTLED)
+        Self::with(BLOCK_IDS)
     }
 }
 
 impl Identities {
-    fn with(block: usize, keep: usize) -> Self {
+    fn with(block_ids: usize) -> Self {
         Self {
-            settled: VecDeque::new(),
-            unsettled: BTreeMap::new(),
+            blocks: VecDeque::new(),
+            block_ids,
             len: 0,
-            settle_at: keep + block,
-            block,
-            keep,
             clock_millis: 0,
             ahead: 0,
         }
@@ -113,117 +74,92 @@ impl Identities {
         }
     }
 
-    /// The number of ids issued after `after` and up to `through`. In the worst case this visits
-    /// all ids.
+    /// The number of ids issued after `after` and up to `through`.
     fn issued(&self, after: u64, through: u64) -> usize {
-        let range = (
-            Bound::Excluded(last_of(after)),
-            Bound::Included(last_of(through)),
-        );
-        let unsettled = if after < through {
-            self.unsettled.range(range).count()
-        } else {
-            0
-        };
-        let later = |block: &&Block| block.last().is_some_and(|last| last.issued_millis > after);
-        let settled = self.settled.iter().rev().take_while(later).map(|block| {
-            let up_to = |millis| {
-                let known = block.known();
-                known.partition_point(|id| id.issued_millis <= millis)
-            };
-            up_to(through) - up_to(after)
-        });
-        unsettled + settled.sum::<usize>()
+        let mut count = 0;
+        for block in self.blocks.range(self.block_of(&last_of(after))..) {
+            let end = issued_through(block, through);
+            count += end - issued_through(block, after);
+            if end < block.len() {
+                break;
+            }
+        }
+        count
     }
 
     pub(super) fn len(&self) -> usize {
         self.len
     }
 
+    /// The position of the block to which an id belongs: the last that begins at it or before it, or
+    /// else 0.
+    fn block_of(&self, id: &RequestId) -> usize {
+        let has_begun = |block: &Block| block.front().is_some_and(|first| first.id <= *id);
+        let begun = if self.blocks.back().is_some_and(has_begun) {
+            self.blocks.len()
+        } else if self.blocks.front().is_some_and(has_begun) {
+            self.blocks.partition_point(has_begun)
+        } else {
+            0
+        };
+        begun.saturating_sub(1)
+    }
+
     pub(super) fn get(&self, id: &RequestId) -> Option<&Remembered> {
-        self.unsettled.get(id).or_else(|| self.get_settled(id))
+        let block = self.blocks.get(self.block_of(id))?;
+        let known = block.get(position(block, id))?;
+        (known.id == *id).then_some(&known.ended)
     }
 
-    fn get_settled(&self, id: &RequestId) -> Option<&Remembered> {
-        // Most lookups are for ids newer than all settled ones.
-        if self.settled.back()?.last()? < id {
-            return None;
-        }
-        let before = |block: &Block| block.last().is_some_and(|last| last < id);
-        let at = self.settled.partition_point(before);
-        self.settled.get(at)?.get(id)
-    }
-
-    /// Adds an id that is not in the collection.
+    /// Adds an id, or replaces its result.
     pub(super) fn insert(&mut self, id: RequestId, ended: Remembered) {
-        let before = self.unsettled.insert(id, ended);
-        self.len += usize::from(before.is_none());
-        self.ahead += usize::from(before.is_none() && id.issued_millis > self.clock_millis);
-        if self.unsettled.len() >= self.settle_at {
-            self.settle();
-            self.settle_at = self.next_settling();
+        if self.blocks.is_empty() {
+            self.blocks.push_back(Block::new());
         }
-    }
-
-    fn next_settling(&self) -> usize {
-        self.unsettled.len().max(self.keep) + self.block
-    }
-
-    /// Moves the oldest ids from the map to blocks, as long as enough remain. Skips ids older than
-    /// the newest settled one.
-    fn settle(&mut self) {
-        loop {
-            let last = self.settled.back().and_then(Block::last).copied();
-            let from = last.map_or(Bound::Unbounded, Bound::Excluded);
-            let newer = || self.unsettled.range((from, Bound::Unbounded));
-            if newer().nth(self.keep + self.block - 1).is_none() {
-                return;
-            }
-            let ids: Box<[_]> = newer().take(self.block).map(|(id, _)| *id).collect();
-            let ended = ids.iter().filter_map(|id| self.unsettled.remove(id));
-            let ended = ended.collect();
-            let begin = 0;
-            self.settled.push_back(Block { ids, ended, begin });
+        let number = self.block_of(&id);
+        let block = &mut self.blocks[number];
+        let at = position(block, &id);
+        if let Some(known) = block.get_mut(at).filter(|it| it.id == id) {
+            known.ended = ended;
+            return;
         }
+        if block.len() == block.capacity() {
+            // Doubling would waste too much for one late id.
+            block.reserve_exact(block.len() / 8 + 4);
+        }
+        block.insert(at, Known { id, ended });
+        if block.len() >= self.block_ids {
+            let older = block.drain(..self.block_ids / 2).collect();
+            block.shrink_to_fit();
+            self.blocks.insert(number, older);
+        }
+        self.len += 1;
+        self.ahead += usize::from(id.issued_millis > self.clock_millis);
     }
 
     pub(super) fn first(&self) -> Option<&RequestId> {
-        let settled = self.settled.front().and_then(Block::first);
-        let unsettled = self.unsettled.keys().next();
-        match (settled, unsettled) {
-            (Some(settled), Some(unsettled)) => Some(settled.min(unsettled)),
-            (one, other) => one.or(other),
-        }
+        Some(&self.blocks.front()?.front()?.id)
     }
 
-    /// The last id before this one.
-    pub(super) fn last_before(&self, id: &RequestId) -> Option<&RequestId> {
-        let unsettled = self.unsettled.range(..id).next_back();
-        let unsettled = unsettled.map(|(id, _)| id);
-        // `None` is less than any id.
-        unsettled.max(self.last_settled_before(id))
+    /// The last id that was issued at this time or before.
+    pub(super) fn last_through(&self, issued_millis: u64) -> Option<&RequestId> {
+        let block = self.blocks.get(self.block_of(&last_of(issued_millis)))?;
+        let at = issued_through(block, issued_millis).checked_sub(1)?;
+        Some(&block.get(at)?.id)
     }
 
-    fn last_settled_before(&self, id: &RequestId) -> Option<&RequestId> {
-        let begins_before = |block: &Block| block.first().is_some_and(|first| first < id);
-        let blocks = self.settled.partition_point(begins_before);
-        let known = self.settled.get(blocks.checked_sub(1)?)?.known();
-        known.get(known.partition_point(|known| known < id).checked_sub(1)?)
-    }
-
-    /// Forgets ids issued after this time. Rebuilds the collection from the rest.
+    /// Forgets ids issued after this time.
     pub(super) fn forget_after(&mut self, issued_millis: u64) {
-        let mut kept = Self::with(self.block, self.keep);
-        kept.clock_millis = self.clock_millis;
-        let settled = std::mem::take(&mut self.settled).into_iter();
-        let settled =
-            settled.flat_map(|block| block.ids.into_iter().zip(block.ended).skip(block.begin));
-        for (id, ended) in settled.chain(std::mem::take(&mut self.unsettled)) {
-            if id.issued_millis <= issued_millis {
-                kept.insert(id, ended);
+        self.ahead -= self.issued(self.clock_millis.max(issued_millis), u64::MAX);
+        while let Some(block) = self.blocks.back_mut() {
+            let kept = issued_through(block, issued_millis);
+            self.len -= block.len() - kept;
+            block.truncate(kept);
+            if kept > 0 {
+                break;
             }
+            self.blocks.pop_back();
         }
-        *self = kept;
     }
 
     /// Forgets ids issued at this time or before.
@@ -231,36 +167,30 @@ impl Identities {
         if issued_millis > self.clock_millis {
             self.ahead -= self.issued(self.clock_millis, issued_millis);
         }
-        let goes = |id: &RequestId| id.issued_millis <= issued_millis;
-        // Removes ids one by one instead of splitting the map, because a full window forgets one id
-        // for each new one.
-        while let Some(oldest) = self.unsettled.first_entry() {
-            if !goes(oldest.key()) {
-                break;
-            }
-            oldest.remove();
-            self.len -= 1;
-        }
-        self.settle_at = self.settle_at.min(self.next_settling());
-        while let Some(block) = self.settled.front_mut() {
-            let gone = block.known().partition_point(goes);
+        while let Some(block) = self.blocks.front_mut() {
+            let gone = issued_through(block, issued_millis);
             self.len -= gone;
-            block.begin += gone;
-            if block.begin < block.ids.len() {
+            block.drain(..gone);
+            if !block.is_empty() {
                 break;
             }
-            self.settled.pop_front();
+            self.blocks.pop_front();
         }
     }
+}
 
-    #[cfg(test)]
-    fn in_order(&self) -> BTreeMap<RequestId, Remembered> {
-        let settled = self.settled.iter();
-        let settled =
-            settled.flat_map(|block| block.ids.iter().zip(&block.ended).skip(block.begin));
-        let all = settled.chain(&self.unsettled);
-        all.map(|(id, ended)| (*id, ended.clone())).collect()
+/// The number of a block's ids before this one.
+fn position(block: &Block, id: &RequestId) -> usize {
+    let is_before = |known: &Known| known.id < *id;
+    if block.back().is_none_or(is_before) {
+        return block.len();
     }
+    block.partition_point(is_before)
+}
+
+/// The number of a block's ids that were issued at this time or before.
+fn issued_through(block: &Block, millis: u64) -> usize {
+    block.partition_point(|known| known.id.issued_millis <= millis)
 }
 
 /// The largest id with this issue time.
@@ -272,16 +202,21 @@ fn last_of(issued_millis: u64) -> RequestId {
     }
 }
 
-/// Ignores how the ids are distributed between map and blocks.
+/// Ignores how the ids are distributed among the blocks.
 #[cfg(test)]
 impl PartialEq for Identities {
     fn eq(&self, other: &Self) -> bool {
-        self.in_order() == other.in_order()
+        self.blocks
+            .iter()
+            .flatten()
+            .eq(other.blocks.iter().flatten())
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use model::Lsn;
     use proptest::prelude::*;
 
@@ -290,7 +225,9 @@ mod tests {
     #[derive(Debug, Clone)]
     enum Step {
         Insert(RequestId),
-        Forget(u64),
+        ForgetThrough(u64),
+        ForgetAfter(u64),
+        SetClock(u64),
     }
 
     fn id(millis: u64, sequence: u64) -> RequestId {
@@ -303,28 +240,30 @@ mod tests {
 
     /// Mostly in the order of issue times, with some delayed ids.
     fn steps() -> impl Strategy<Value = Vec<Step>> {
+        type Make = fn(u64, u64) -> Step;
+        let insert: Make = |millis, number| Step::Insert(id(millis, number % 16));
+        let forget_through: Make = |millis, _| Step::ForgetThrough(millis);
+        let forget_after: Make = |millis, _| Step::ForgetAfter(millis);
+        let set_clock: Make = |millis, _| Step::SetClock(millis);
         let step = prop_oneof![
-            20 => (0u64..6).prop_map(|late| (true, late)),
-            3 => (0u64..40).prop_map(|late| (true, late)),
-            1 => (15u64..60).prop_map(|late| (false, late)),
+            40 => (Just(insert), 0u64..6),
+            8 => (Just(insert), 0u64..40),
+            2 => (Just(forget_through), 5u64..60),
+            1 => (Just(forget_after), 0u64..10),
+            8 => (Just(set_clock), 0u64..30),
         ];
         proptest::collection::vec(step, 0..300).prop_map(|steps| {
-            let number = |(number, (insert, late)): (u64, (bool, u64))| {
-                let millis = (100 + number / 2).saturating_sub(late);
-                if insert {
-                    Step::Insert(id(millis, number))
-                } else {
-                    Step::Forget(millis)
-                }
-            };
-            (0..).zip(steps).map(number).collect()
+            let numbered = (0..).zip(steps);
+            let steps =
+                numbered.map(|(number, (make, late))| make(100 + number / 2 - late, number));
+            steps.collect()
         })
     }
 
     proptest! {
         #[test]
         fn they_are_like_a_map(steps in steps()) {
-            let mut identities = Identities::with(4, 8);
+            let mut identities = Identities::with(4);
             let mut model = BTreeMap::new();
             for (number, step) in (0..).zip(steps) {
                 match step {
@@ -333,20 +272,27 @@ mod tests {
                         identities.insert(id, ended.clone());
                         model.insert(id, ended);
                     }
-                    Step::Forget(millis) => {
+                    Step::ForgetThrough(millis) => {
                         identities.forget_through(millis);
                         model.retain(|id, _| id.issued_millis > millis);
                     }
+                    Step::ForgetAfter(millis) => {
+                        identities.forget_after(millis);
+                        model.retain(|id, _| id.issued_millis <= millis);
+                    }
+                    Step::SetClock(millis) => identities.set_clock(millis),
                 }
+                let ahead = model.range(last_of(identities.clock())..).count();
+                prop_assert_eq!(identities.ahead(), ahead);
                 prop_assert_eq!(identities.len(), model.len());
                 prop_assert_eq!(identities.first(), model.keys().next());
                 for millis in (60..260).step_by(7) {
-                    let from = id(millis, 0);
-                    let before = model.range(..from).next_back().map(|(id, _)| id);
-                    prop_assert_eq!(identities.last_before(&from), before);
+                    let last = model.range(..last_of(millis)).next_back().map(|(id, _)| id);
+                    prop_assert_eq!(identities.last_through(millis), last);
                 }
             }
-            prop_assert_eq!(&identities.in_order(), &model);
+            let all = identities.blocks.iter().flatten();
+            prop_assert!(all.map(|it| (&it.id, &it.ended)).eq(&model));
             for (id, ended) in &model {
                 prop_assert_eq!(identities.get(id), Some(ended));
                 let other = RequestId { client: 2, ..*id };
@@ -355,32 +301,20 @@ mod tests {
         }
     }
 
+    /// The second sender's clock is behind, so its ids go into old blocks.
     #[test]
-    fn what_is_old_settles_and_few_stay_in_the_map() {
-        let mut identities = Identities::with(4, 8);
-        for number in 0..100 {
-            identities.insert(id(number, 0), Remembered::Committed(Lsn(1)));
-            assert!(identities.unsettled.len() < 12);
+    fn blocks_are_small_and_have_little_spare_room() {
+        for (every, percent) in [(u64::MAX, 102), (50, 115), (1, 115)] {
+            let mut identities = Identities::default();
+            for number in 1..20_000 {
+                identities.insert(id(number + 3_000, 0), Remembered::Cancelled);
+                if number % every == 0 {
+                    identities.insert(id(number, 1), Remembered::Cancelled);
+                }
+            }
+            assert!(identities.blocks.iter().all(|it| it.len() < BLOCK_IDS));
+            let room: usize = identities.blocks.iter().map(Block::capacity).sum();
+            assert!(room * 100 <= identities.len() * percent, "{every}: {room}");
         }
-        assert_eq!(identities.settled.len(), 23);
-    }
-
-    /// A sender whose clock is behind.
-    #[test]
-    fn what_comes_late_stays_in_the_map_until_it_is_forgotten() {
-        let mut identities = Identities::with(4, 8);
-        identities.insert(id(1_000, 0), Remembered::Committed(Lsn(1)));
-        for number in 0..100 {
-            identities.insert(id(number + 2_000, 0), Remembered::Committed(Lsn(1)));
-        }
-        let blocks = identities.settled.len();
-        for number in 0..100 {
-            identities.insert(id(number, 0), Remembered::Committed(Lsn(1)));
-            assert!(identities.settle_at > identities.unsettled.len());
-        }
-        assert_eq!((identities.settled.len(), identities.len()), (blocks, 201));
-        identities.forget_through(999);
-        assert_eq!(identities.len(), 101);
-        assert!(identities.settle_at < 24, "{}", identities.settle_at);
     }
 }
