@@ -8,6 +8,8 @@ use model::Key;
 
 /// A new buffer has room for as much as was copied so far, up to this size.
 const BUFFER_BYTES: usize = 32 << 10;
+/// A longer slice gets a buffer of its own, because it could leave much of a shared one unused.
+const MOST_SHARED_BYTES: usize = BUFFER_BYTES / 8;
 
 #[derive(Default)]
 pub(super) struct Copies {
@@ -19,8 +21,8 @@ pub(super) struct Copies {
 impl Copies {
     /// Replaces a slice by its copy.
     pub(super) fn detach(&mut self, slice: &mut Bytes) {
-        if slice.is_empty() {
-            *slice = Bytes::new();
+        if slice.is_empty() || slice.len() > MOST_SHARED_BYTES {
+            *slice = Bytes::copy_from_slice(slice);
             return;
         }
         if self.room.capacity() < slice.len() {
@@ -53,5 +55,16 @@ mod tests {
         }
         assert!(block.is_unique());
         assert!(slices == ranges.map(|it| block.slice(it)));
+    }
+
+    #[test]
+    fn a_large_value_leaves_the_shared_buffer_to_the_next_key() {
+        let mut copies = Copies::default();
+        for _ in 0..3 {
+            copies.detach(&mut Bytes::from_static(b"key"));
+        }
+        let room = copies.room.capacity();
+        copies.detach(&mut Bytes::from(vec![0; BUFFER_BYTES]));
+        assert!(room > 0 && copies.room.capacity() == room);
     }
 }
