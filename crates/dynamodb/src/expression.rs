@@ -3,9 +3,8 @@
 //! A syntax error anywhere in an expression takes precedence over all other errors, as in DynamoDB.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
 
-use items::{Op, Program, Projection, Value, limits};
+use items::{Encoded, Op, Program, Projection, limits};
 
 use crate::json::Json;
 use crate::{Error, Exception, attribute};
@@ -16,6 +15,7 @@ mod parser;
 mod paths;
 mod reserved;
 mod search_condition;
+mod substitutes;
 #[cfg(test)]
 mod tests;
 mod token;
@@ -27,6 +27,8 @@ use parser::Parser;
 pub(crate) use parser::too_large;
 pub(crate) use paths::check as check_paths;
 pub(crate) use search_condition::SearchCondition;
+use substitutes::{Substitute, Substitutes};
+use token::Symbol;
 
 const NAMES: &str = "ExpressionAttributeNames";
 const VALUES: &str = "ExpressionAttributeValues";
@@ -34,36 +36,48 @@ const VALUES: &str = "ExpressionAttributeValues";
 const MAX_SUBSTITUTE_BYTES: usize = 255;
 
 /// The names and values that a request's expressions refer to as `#name` and `:value`.
-#[derive(Debug, Default)]
-pub(crate) struct Substitutions {
-    names: BTreeMap<String, String>,
-    values: BTreeMap<String, Value>,
-    /// Those that an expression has referred to.
-    used: BTreeSet<String>,
+#[derive(Debug)]
+pub(crate) struct Substitutions<'a> {
+    names: Substitutes<'a, &'a str>,
+    values: Substitutes<'a, Constant>,
 }
 
-impl Substitutions {
+/// What a `:value` stands for.
+#[derive(Debug)]
+struct Constant {
+    /// All operations that push it share these bytes.
+    encoded: Encoded,
+    /// By DynamoDB's rules.
+    size: usize,
+}
+
+impl<'a> Substitutions<'a> {
     /// Reads `ExpressionAttributeNames` and `ExpressionAttributeValues`.
-    pub(crate) fn parse(request: &Json<'_>) -> Result<Self, Error> {
+    pub(crate) fn parse(request: &'a Json<'_>) -> Result<Self, Error> {
         Self::parse_with(request, |_, error| error)
     }
 
     /// The same for `Scan` and transactions, whose error for a bad value names its key.
-    pub(crate) fn parse_naming_keys(request: &Json<'_>) -> Result<Self, Error> {
+    pub(crate) fn parse_naming_keys(request: &'a Json<'_>) -> Result<Self, Error> {
         Self::parse_with(request, |key, error| match error.exception {
             Exception::Validation => invalid_value(VALUES, key, &error.message),
             _ => error,
         })
     }
 
-    fn parse_with(request: &Json<'_>, explain: fn(&str, Error) -> Error) -> Result<Self, Error> {
-        let mut this = Self::parse_names(request)?;
-        let names = this.names.iter();
-        let mut bytes: usize = names.map(|(key, name)| key.len() + name.len()).sum();
-        for (key, value) in entries(request, VALUES, ':')? {
+    fn parse_with(request: &'a Json<'_>, explain: fn(&str, Error) -> Error) -> Result<Self, Error> {
+        let names = names(request)?;
+        let mut bytes: usize = names.iter().map(|it| it.key.len() + it.meaning.len()).sum();
+        let entries = entries(request, VALUES, Symbol::Value)?;
+        let mut values = Vec::with_capacity(entries.len());
+        for (key, value) in entries {
             let value = attribute::parse(value).map_err(|error| explain(key, error))?;
-            bytes += key.len() + value.size();
-            this.values.insert(key.clone().into_owned(), value);
+            let constant = Constant {
+                encoded: Encoded::from(&value),
+                size: value.size(),
+            };
+            bytes += key.len() + constant.size;
+            values.push(Substitute::new(key, constant));
         }
         if bytes > limits::MAX_CONSTANTS_BYTES {
             return Err(Error::validation(format!(
@@ -71,21 +85,18 @@ impl Substitutions {
                 limits::MAX_CONSTANTS_BYTES
             )));
         }
-        Ok(this)
+        Ok(Self {
+            names,
+            values: Substitutes::new(values),
+        })
     }
 
     /// Reads `ExpressionAttributeNames`, for requests that have no values.
-    pub(crate) fn parse_names(request: &Json<'_>) -> Result<Self, Error> {
-        let mut this = Self::default();
-        for (key, name) in entries(request, NAMES, '#')? {
-            let name = name.as_str()?;
-            if name.is_empty() {
-                return Err(invalid_value(NAMES, key, "Empty attribute name"));
-            }
-            attribute::check_name(name)?;
-            this.names.insert(key.clone().into_owned(), name.to_owned());
-        }
-        Ok(this)
+    pub(crate) fn parse_names(request: &'a Json<'_>) -> Result<Self, Error> {
+        Ok(Self {
+            names: names(request)?,
+            values: Substitutes::new(Vec::new()),
+        })
     }
 
     /// Compiles a `ConditionExpression` or `FilterExpression`.
@@ -118,8 +129,7 @@ impl Substitutions {
     pub(crate) fn key_condition(&mut self, text: &str) -> Result<KeyCondition, Error> {
         let program = self.condition("KeyConditionExpression", text)?;
         // `NOT a = b` has the same program as `a <> b`.
-        let is_not = |token: &token::Token<'_>| token.text.eq_ignore_ascii_case("NOT");
-        if program.0.contains(&Op::Not) && token::split(text).iter().any(is_not) {
+        if program.0.contains(&Op::Not) && token::contains(text, Symbol::Not) {
             return Err(key_condition::invalid_operator("NOT"));
         }
         KeyCondition::from_program(program)
@@ -132,24 +142,24 @@ impl Substitutions {
 
     /// Refuses names and values that no expression referred to.
     pub(crate) fn finish(self) -> Result<(), Error> {
-        refuse_unused(NAMES, self.names.into_keys(), &self.used)?;
-        refuse_unused(VALUES, self.values.into_keys(), &self.used)
+        self.names.refuse_unused(NAMES)?;
+        self.values.refuse_unused(VALUES)
     }
 }
 
-fn refuse_unused(
-    member: &str,
-    keys: impl Iterator<Item = String>,
-    used: &BTreeSet<String>,
-) -> Result<(), Error> {
-    let unused: Vec<_> = keys.filter(|key| !used.contains(key)).collect();
-    if unused.is_empty() {
-        return Ok(());
+/// Reads `ExpressionAttributeNames`.
+fn names<'a>(request: &'a Json<'_>) -> Result<Substitutes<'a, &'a str>, Error> {
+    let entries = entries(request, NAMES, Symbol::Name)?;
+    let mut names = Vec::with_capacity(entries.len());
+    for (key, name) in entries {
+        let name = name.as_str()?;
+        if name.is_empty() {
+            return Err(invalid_value(NAMES, key, "Empty attribute name"));
+        }
+        attribute::check_name(name)?;
+        names.push(Substitute::new(key, name));
     }
-    let keys = unused.join(", ");
-    Err(Error::validation(format!(
-        "Value provided in {member} unused in expressions: keys: {{{keys}}}"
-    )))
+    Ok(Substitutes::new(names))
 }
 
 /// The condition, unless it is too large for the data nodes.
@@ -164,11 +174,11 @@ pub(crate) fn checked_update(update: Program) -> Result<Program, Error> {
     check.map_err(|_| too_large()).map(|()| update)
 }
 
-/// The entries of one of the two maps, whose keys begin with `sign`.
+/// The entries of one of the two maps, whose keys are tokens with this symbol.
 fn entries<'a, 'b>(
     request: &'b Json<'a>,
     member: &str,
-    sign: char,
+    symbol: Symbol,
 ) -> Result<&'b [(Cow<'a, str>, Json<'a>)], Error> {
     let Some(map) = request.get(member) else {
         return Ok(&[]);
@@ -183,7 +193,7 @@ fn entries<'a, 'b>(
             format!(
                 "The expression attribute map contains a key that is too long; size of key: {size}"
             )
-        } else if !key.starts_with(sign) || !token::is_substitute(key) {
+        } else if !token::is(key, symbol) {
             format!("Syntax error; key: \"{key}\"")
         } else {
             continue;

@@ -36,8 +36,7 @@ const EXPRESSIONS: [&str; 5] = [
 /// Refuses old parameters together with expressions, and names or values without an expression.
 pub(crate) fn refuse_mixed(request: &Json<'_>) -> Result<(), Error> {
     let is_present = |member: &&str| request.get(member).is_some();
-    let expressions: Vec<_> = EXPRESSIONS.into_iter().filter(is_present).collect();
-    if expressions.is_empty() {
+    if !EXPRESSIONS.iter().any(is_present) {
         let substitutions = ["ExpressionAttributeNames", "ExpressionAttributeValues"];
         return match substitutions.into_iter().find(is_present) {
             Some(member) => Err(Error::validation(format!(
@@ -47,11 +46,12 @@ pub(crate) fn refuse_mixed(request: &Json<'_>) -> Result<(), Error> {
         };
     }
     let mut old: Vec<_> = OLD.into_iter().filter(is_present).collect();
-    if !expressions.contains(&"KeyConditionExpression") {
+    if !is_present(&"KeyConditionExpression") {
         // DynamoDB accepts KeyConditions together with the other expressions of a Query.
         old.retain(|member| *member != "KeyConditions");
     }
     if !old.is_empty() {
+        let expressions: Vec<_> = EXPRESSIONS.into_iter().filter(is_present).collect();
         return Err(Error::validation(format!(
             "Can not use both expression and non-expression parameters in the same request: \
              Non-expression parameters: {{{}}} Expression parameters: {{{}}}",

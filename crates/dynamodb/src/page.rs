@@ -102,7 +102,7 @@ impl ReadPage {
     fn parse(
         request: &Json<'_>,
         table: TableName,
-        mut substitutions: Substitutions,
+        mut substitutions: Substitutions<'_>,
         legacy_filter: &'static str,
     ) -> Result<Self, Error> {
         let filter = match member::text(request, "FilterExpression")? {
@@ -162,12 +162,15 @@ impl ReadPage {
         let index = found.map(|found| found.index);
         let mut scan = self.scan.clone();
         if let Some(condition) = &self.condition {
-            let (partition, keys): (_, Vec<_>) = match index {
-                Some(index) => (condition.entries(index)?, index.attributes().collect()),
-                None => (condition.partition(schema)?, schema.attributes().collect()),
+            let partition = match index {
+                Some(index) => condition.entries(index)?,
+                None => condition.partition(schema)?,
             };
             if let Some(filter) = &scan.filter {
-                refuse_key_attributes(filter, &keys)?;
+                match index {
+                    Some(index) => refuse_key_attributes(filter, index.attributes())?,
+                    None => refuse_key_attributes(filter, schema.attributes())?,
+                }
             }
             let KeyHash(hash) = KeyHash::of(&partition.key);
             scan.hashes = HashRange {
@@ -432,8 +435,11 @@ pub(crate) fn attributes(filter: &Program) -> impl Iterator<Item = &String> {
 }
 
 /// A Query filters by key attributes with its key condition, which reads only matching items.
-fn refuse_key_attributes(filter: &Program, keys: &[&KeyAttribute]) -> Result<(), Error> {
-    let mut keys = keys.iter().map(|attribute| &attribute.name);
+fn refuse_key_attributes<'k>(
+    filter: &Program,
+    keys: impl Iterator<Item = &'k KeyAttribute>,
+) -> Result<(), Error> {
+    let mut keys = keys.map(|attribute| &attribute.name);
     match keys.find(|key| attributes(filter).any(|name| name == *key)) {
         None => Ok(()),
         Some(name) => Err(Error::validation(format!(

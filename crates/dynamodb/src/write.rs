@@ -98,7 +98,7 @@ impl WriteItem {
     fn parse_expressions(
         &mut self,
         request: &Json<'_>,
-        mut substitutions: Substitutions,
+        mut substitutions: Substitutions<'_>,
     ) -> Result<(), Error> {
         let choices = ["ALL_OLD", "NONE"];
         let failed = member::choice(request, "ReturnValuesOnConditionCheckFailure", &choices)?;

@@ -3,14 +3,14 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use items::program::Op;
-use items::{Kind, Value};
+use items::{Kind, ValueRef, View};
 
-use super::parser::{Operand, Parser};
+use super::parser::{Operand, Parser, USUAL_OPS};
 use super::paths;
+use super::token::Symbol;
 use crate::Error;
 
 pub(crate) const MAX_IN_OPERANDS: u32 = 100;
-const COMPARATORS: [&str; 8] = ["=", "<>", "<", "<=", ">", ">=", "BETWEEN", "IN"];
 /// The types that `<` compares.
 pub(crate) const ORDERED: [Kind; 3] = [Kind::S, Kind::N, Kind::B];
 /// The types that `contains` searches.
@@ -54,22 +54,24 @@ impl<'a> Parser<'a> {
     /// Compiles a condition. Object mappers nest one pair of parentheses for each comparison, so
     /// this is a loop with a stack of its own.
     pub(super) fn condition(&mut self) -> Result<(), Error> {
+        self.ops.reserve(USUAL_OPS);
         let mut open = Vec::new();
         loop {
-            if self.at("(") {
+            if self.at(Symbol::OpenParenthesis) {
                 open.push(Open::Group(self.position));
                 self.advance();
                 continue;
             }
-            if self.at("NOT") {
+            if self.at(Symbol::Not) {
                 open.push(Open::Operator(Op::Not));
                 self.advance_operator()?;
                 continue;
             }
             let mut term = Term::Operand(self.operand()?);
-            while !self.at("AND") && !self.at("OR") {
-                if COMPARATORS.iter().any(|comparator| self.at(comparator)) {
-                    term = self.compare(&term)?;
+            while !self.at(Symbol::And) && !self.at(Symbol::Or) {
+                if is_comparator(self.peek()) {
+                    self.compare(&term)?;
+                    term = Term::Condition;
                     continue;
                 }
                 self.apply(&mut open, &Op::Or, &mut term)?;
@@ -78,7 +80,11 @@ impl<'a> Parser<'a> {
                 };
                 self.end_group(start)?;
             }
-            let operator = if self.at("AND") { Op::And } else { Op::Or };
+            let operator = if self.at(Symbol::And) {
+                Op::And
+            } else {
+                Op::Or
+            };
             self.apply(&mut open, &operator, &mut term)?;
             self.check_condition(&term)?;
             open.push(Open::Operator(operator));
@@ -106,57 +112,71 @@ impl<'a> Parser<'a> {
     }
 
     /// Compiles a comparison whose first operand is this term.
-    fn compare(&mut self, first: &Term<'a>) -> Result<Term<'a>, Error> {
+    fn compare(&mut self, first: &Term<'a>) -> Result<(), Error> {
         let &Term::Operand(first) = first else {
             return Err(self.syntax_error());
         };
-        let operator = self.advance_operator()?.to_ascii_uppercase();
-        let operator = operator.as_str();
-        let mut operands = vec![first];
-        match operator {
-            "IN" => {
-                self.expect("(")?;
-                operands.extend(self.list(Self::operand)?);
-                self.expect(")")?;
+        let symbol = self.peek();
+        let operator = self.advance_operator()?;
+        match symbol {
+            Symbol::In => self.among(first)?,
+            Symbol::Between => {
+                let lower = self.operand()?;
+                self.expect(Symbol::And)?;
+                let upper = self.operand()?;
+                self.check_ordered("BETWEEN", &[first, lower, upper]);
+                self.check_bounds(lower, upper);
+                self.ops.push(Op::Between);
             }
-            "BETWEEN" => {
-                operands.push(self.operand()?);
-                self.expect("AND")?;
-                operands.push(self.operand()?);
+            _ => {
+                let operands = [first, self.operand()?];
+                let op = match symbol {
+                    Symbol::Less => Op::Less,
+                    Symbol::LessOrEqual => Op::LessOrEqual,
+                    Symbol::Greater => Op::Greater,
+                    Symbol::GreaterOrEqual => Op::GreaterOrEqual,
+                    _ => Op::Equal,
+                };
+                if matches!(op, Op::Equal) {
+                    self.check_operands(operator, &operands);
+                } else {
+                    self.check_ordered(operator, &operands);
+                }
+                self.ops.push(op);
+                if symbol == Symbol::NotEqual {
+                    self.ops.push(Op::Not);
+                    for operand in operands {
+                        self.require_size(operand);
+                    }
+                }
             }
-            _ => operands.push(self.operand()?),
         }
-        self.check_operands(operator, &operands);
-        let op = match operator {
-            "<" => Op::Less,
-            "<=" => Op::LessOrEqual,
-            ">" => Op::Greater,
-            ">=" => Op::GreaterOrEqual,
-            "BETWEEN" => Op::Between,
-            "IN" => Op::In(operands.len() as u32 - 1),
-            _ => Op::Equal,
-        };
-        if let Op::In(count) = op
-            && count > MAX_IN_OPERANDS
-        {
+        Ok(())
+    }
+
+    /// Compiles the list after `IN`.
+    fn among(&mut self, first: Operand<'a>) -> Result<(), Error> {
+        self.expect(Symbol::OpenParenthesis)?;
+        let mut operands = self.list(Self::operand)?;
+        self.expect(Symbol::CloseParenthesis)?;
+        let count = operands.len() as u32;
+        operands.insert(0, first);
+        self.check_operands("IN", &operands);
+        if count > MAX_IN_OPERANDS {
             self.refuse(&format!(
                 "The IN operator is provided with too many operands; number of operands: {count}"
             ));
         }
-        if !matches!(op, Op::Equal | Op::In(_)) {
-            for operand in &operands {
-                self.check_kind(operator, *operand, &ORDERED);
-            }
-            self.check_bounds(&operands[1..]);
+        self.ops.push(Op::In(count));
+        Ok(())
+    }
+
+    /// Checks the operands of an operator that needs an order.
+    fn check_ordered(&mut self, operator: &str, operands: &[Operand<'_>]) {
+        self.check_operands(operator, operands);
+        for operand in operands {
+            self.check_kind(operator, *operand, &ORDERED);
         }
-        self.ops.push(op);
-        if operator == "<>" {
-            self.ops.push(Op::Not);
-            for operand in &operands {
-                self.require_size(*operand);
-            }
-        }
-        Ok(Term::Condition)
     }
 
     /// `a <> b` is true if `a` is missing. But `size(a) <> b` is false if `a` has a type without a
@@ -174,7 +194,7 @@ impl<'a> Parser<'a> {
     }
 
     fn operand(&mut self) -> Result<Operand<'a>, Error> {
-        if self.at("(") {
+        if self.at(Symbol::OpenParenthesis) {
             self.group(Self::operand)
         } else if self.at_call() {
             let (name, operands) = self.call(Self::operand)?;
@@ -258,8 +278,8 @@ impl<'a> Parser<'a> {
     /// The type whose name is this constant.
     fn named_kind(&mut self, operand: Operand<'_>) -> Kind {
         self.check_kind("attribute_type", operand, &[Kind::S]);
-        let name = match operand.value {
-            Some(Value::S(name)) => name,
+        let name = match operand.value.map(ValueRef::view) {
+            Some(View::S(name)) => name,
             _ => "",
         };
         Kind::from_name(name).unwrap_or_else(|| {
@@ -285,16 +305,8 @@ impl<'a> Parser<'a> {
     }
 
     /// If both bounds are constants, they must have the same type and the right order.
-    fn check_bounds(&mut self, bounds: &[Operand<'_>]) {
-        let &[
-            Operand {
-                value: Some(lower), ..
-            },
-            Operand {
-                value: Some(upper), ..
-            },
-        ] = bounds
-        else {
+    fn check_bounds(&mut self, lower: Operand<'_>, upper: Operand<'_>) {
+        let Some((lower, upper)) = lower.value.zip(upper.value) else {
             return;
         };
         let rule = if lower.kind() != upper.kind() {
@@ -313,6 +325,14 @@ impl<'a> Parser<'a> {
     }
 }
 
+fn is_comparator(symbol: Symbol) -> bool {
+    use Symbol::{Between, Equal, Greater, GreaterOrEqual, In, Less, LessOrEqual, NotEqual};
+    matches!(
+        symbol,
+        Equal | NotEqual | Less | LessOrEqual | Greater | GreaterOrEqual | Between | In
+    )
+}
+
 /// How tightly AND, OR and NOT bind.
 fn binding(operator: &Op) -> u8 {
     match operator {
@@ -323,11 +343,11 @@ fn binding(operator: &Op) -> u8 {
 }
 
 /// A value that `BETWEEN` compares, as DynamoDB's messages write it.
-fn value_text(value: &Value) -> String {
-    match value {
-        Value::S(text) => format!("{{S:{text}}}"),
-        Value::N(number) => format!("{{N:{number}}}"),
-        Value::B(bytes) => format!("{{B:{}}}", BASE64.encode(bytes)),
-        other => format!("{{{}}}", other.kind().name()),
+fn value_text(value: ValueRef<'_>) -> String {
+    match value.view() {
+        View::S(text) => format!("{{S:{text}}}"),
+        View::N(number) => format!("{{N:{number}}}"),
+        View::B(bytes) => format!("{{B:{}}}", BASE64.encode(bytes)),
+        _ => format!("{{{}}}", value.kind().name()),
     }
 }

@@ -1,13 +1,12 @@
 //! Key conditions: which partition key a Query reads, and which of its sort keys.
 
-use std::collections::BTreeSet;
 use std::mem;
 use std::ops::Bound;
 
 use bytes::Bytes;
-use items::Value;
 use items::key::{KeyAttribute, KeySchema};
-use items::program::{Op, Program};
+use items::program::{Op, Path, Program};
+use items::{Encoded, ValueRef};
 use model::{Index, Partition, limits};
 
 use crate::{Error, key};
@@ -25,7 +24,29 @@ pub(crate) struct KeyTest {
     pub(crate) attribute: String,
     /// A comparison with a range of values as its result.
     pub(crate) op: Op,
-    pub(crate) values: Vec<Value>,
+    pub(crate) values: Vec<Encoded>,
+}
+
+/// The operands of one comparison.
+#[derive(Default)]
+struct Operands {
+    /// The first path.
+    path: Option<Path>,
+    has_more_paths: bool,
+    /// The first operand is a path.
+    begins_with_path: bool,
+    values: Vec<Encoded>,
+}
+
+impl Operands {
+    fn add_path(&mut self, path: Path) {
+        if self.path.is_some() {
+            self.has_more_paths = true;
+        } else {
+            self.begins_with_path = self.values.is_empty();
+            self.path = Some(path);
+        }
+    }
 }
 
 impl KeyCondition {
@@ -47,16 +68,20 @@ impl KeyCondition {
     /// Reads the tests from a condition that consists of nothing else.
     pub(super) fn from_program(condition: Program) -> Result<Self, Error> {
         let mut tests = Vec::new();
-        let mut operands = Vec::new();
+        let mut operands = Operands::default();
         for op in condition.0 {
             match op {
-                Op::Value(_) | Op::Attribute(_) => operands.push(op),
+                Op::Attribute(path) => operands.add_path(path),
+                Op::Value(value) => operands.values.push(value),
                 Op::And => {}
                 _ => tests.push(KeyTest::new(op, mem::take(&mut operands))?),
             }
         }
-        let attributes: BTreeSet<_> = tests.iter().map(|test| &test.attribute).collect();
-        if attributes.len() < tests.len() {
+        let is_repeated = |(place, test): (usize, &KeyTest)| {
+            let earlier = &tests[..place];
+            earlier.iter().any(|it| it.attribute == test.attribute)
+        };
+        if tests.iter().enumerate().any(is_repeated) {
             return Err(Error::validation(
                 "Invalid KeyConditionExpression: KeyConditionExpressions must only contain one \
                  condition per key",
@@ -137,7 +162,7 @@ impl KeyCondition {
 }
 
 impl KeyTest {
-    fn new(op: Op, operands: Vec<Op>) -> Result<Self, Error> {
+    fn new(op: Op, operands: Operands) -> Result<Self, Error> {
         let operator = match op {
             Op::In(_) => "IN",
             Op::Or => "OR",
@@ -152,37 +177,27 @@ impl KeyTest {
         if !operator.is_empty() {
             return Err(invalid_operator(operator));
         }
-        let op = match (operands.first(), op) {
-            (Some(Op::Attribute(_)), op) => op,
+        let op = match op {
+            _ if operands.begins_with_path => op,
             // `:v < a` is `a > :v`.
-            (_, Op::Less) => Op::Greater,
-            (_, Op::LessOrEqual) => Op::GreaterOrEqual,
-            (_, Op::Greater) => Op::Less,
-            (_, Op::GreaterOrEqual) => Op::LessOrEqual,
-            (_, Op::Equal) => Op::Equal,
+            Op::Less => Op::Greater,
+            Op::LessOrEqual => Op::GreaterOrEqual,
+            Op::Greater => Op::Less,
+            Op::GreaterOrEqual => Op::LessOrEqual,
+            Op::Equal => Op::Equal,
             _ => return Err(unsupported()),
         };
-        let mut paths = Vec::new();
-        let mut values = Vec::new();
-        for operand in operands {
-            match operand {
-                Op::Attribute(path) => paths.push(path),
-                Op::Value(value) => values.push(value.as_value().to_value()),
-                _ => {}
-            }
-        }
-        let problem = match paths.as_slice() {
-            [path] if path.steps.is_empty() => {
-                let attribute = path.attribute.clone();
+        let problem = match operands.path {
+            None => "No attribute name used in one condition",
+            Some(_) if operands.has_more_paths => "Multiple attribute names used in one condition",
+            Some(path) if path.steps.is_empty() => {
                 return Ok(Self {
-                    attribute,
+                    attribute: path.attribute,
                     op,
-                    values,
+                    values: operands.values,
                 });
             }
-            [_] => "KeyConditionExpressions cannot have conditions on nested attributes",
-            [] => "No attribute name used in one condition",
-            _ => "Multiple attribute names used in one condition",
+            Some(_) => "KeyConditionExpressions cannot have conditions on nested attributes",
         };
         Err(Error::validation(format!(
             "Invalid condition in KeyConditionExpression: {problem}"
@@ -191,7 +206,10 @@ impl KeyTest {
 
     /// The keys for which the test holds.
     pub(crate) fn range(&self, key: &KeyAttribute) -> Result<Range, Error> {
-        let mut bytes = self.values.iter().map(|value| key_bytes(key, value));
+        let mut bytes = self
+            .values
+            .iter()
+            .map(|value| key_bytes(key, value.as_value()));
         let first = bytes.next().ok_or_else(unsupported)??;
         Ok(match self.op {
             Op::Equal => (Bound::Included(first.clone()), Bound::Included(first)),
@@ -213,17 +231,12 @@ impl KeyTest {
 }
 
 /// The bytes of a value that is compared with a key attribute. It must be valid as a key.
-pub(super) fn key_bytes(attribute: &KeyAttribute, value: &Value) -> Result<Bytes, Error> {
+pub(super) fn key_bytes(attribute: &KeyAttribute, value: ValueRef<'_>) -> Result<Bytes, Error> {
     if value.kind() != attribute.kind {
         let message = "Condition parameter type does not match schema type";
         return Err(Error::invalid_value(message));
     }
-    let bytes = match value {
-        Value::S(text) => text.as_bytes(),
-        Value::N(number) => number.as_bytes(),
-        Value::B(bytes) => bytes,
-        _ => return Err(unsupported()),
-    };
+    let bytes = value.key_bytes().ok_or_else(unsupported)?;
     if bytes.is_empty() {
         return Err(key::empty(&attribute.name, attribute.kind));
     }

@@ -1,11 +1,9 @@
 //! What the expression languages have in common: names, paths, constants, parentheses and errors.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use items::program::{Op, Path, Program, Step};
-use items::{Encoded, Kind, Value, limits};
+use items::{Kind, ValueRef, limits};
 
-use super::token::{self, Token};
+use super::token::{Symbol, Token};
 use super::{Substitutions, reserved};
 use crate::Error;
 
@@ -16,9 +14,8 @@ const MAX_OPERATORS: usize = 300;
 /// How deeply parentheses around operands and calls of functions may nest. Their methods call each
 /// other, and the stack is limited.
 const MAX_NESTED_OPERANDS: usize = 50;
-const KEYWORDS: [&str; 9] = [
-    "ADD", "AND", "BETWEEN", "DELETE", "IN", "NOT", "OR", "REMOVE", "SET",
-];
+/// Most programs have at most so many operations, and need one allocation.
+pub(super) const USUAL_OPS: usize = 8;
 
 /// Reads an expression from left to right and compiles it on the way.
 ///
@@ -27,12 +24,12 @@ const KEYWORDS: [&str; 9] = [
 pub(super) struct Parser<'a> {
     member: &'static str,
     expression: &'a str,
-    tokens: Vec<Token<'a>>,
-    /// The current token.
+    /// The token before the current one, for error messages. At first the current one.
+    previous: Token,
+    current: Token,
+    /// How many tokens come before the current one.
     pub(super) position: usize,
-    names: &'a BTreeMap<String, String>,
-    values: &'a BTreeMap<String, Value>,
-    used: &'a mut BTreeSet<String>,
+    substitutions: &'a Substitutions<'a>,
     /// The program so far.
     pub(super) ops: Vec<Op>,
     /// The size of its names and constants.
@@ -54,81 +51,82 @@ pub(super) struct Operand<'a> {
     /// Its type. Not known for attributes.
     pub(super) kind: Option<Kind>,
     /// Its value, if it is a constant.
-    pub(super) value: Option<&'a Value>,
+    pub(super) value: Option<ValueRef<'a>>,
     /// The function that returns it.
     pub(super) function: Option<&'a str>,
 }
 
 impl<'a> Parser<'a> {
     pub(super) fn new(
-        substitutions: &'a mut Substitutions,
+        substitutions: &'a Substitutions<'a>,
         member: &'static str,
         expression: &'a str,
     ) -> Result<Self, Error> {
-        let parser = Self {
+        if expression.is_empty() {
+            return Err(invalid(member, "The expression can not be empty;"));
+        }
+        if expression.len() > MAX_EXPRESSION_BYTES {
+            let problem = "Expression size has exceeded the maximum allowed size;";
+            return Err(invalid(member, problem));
+        }
+        let first = Token::at(expression, 0);
+        Ok(Self {
             member,
             expression,
-            tokens: Vec::new(),
+            previous: first,
+            current: first,
             position: 0,
-            names: &substitutions.names,
-            values: &substitutions.values,
-            used: &mut substitutions.used,
+            substitutions,
             ops: Vec::new(),
             bytes: 0,
             operators: 0,
             depth: 0,
             last_group: None,
             refused: None,
-        };
-        if expression.is_empty() {
-            return Err(parser.invalid("The expression can not be empty;"));
-        }
-        if expression.len() > MAX_EXPRESSION_BYTES {
-            return Err(parser.invalid("Expression size has exceeded the maximum allowed size;"));
-        }
-        let tokens = token::split(expression);
-        Ok(Self { tokens, ..parser })
+        })
     }
 
     /// The program, if the expression ends here and breaks no rule.
     pub(super) fn finish(self) -> Result<Program, Error> {
-        if !self.peek().is_empty() {
+        if !self.at(Symbol::End) {
             return Err(self.syntax_error());
         }
         self.refused.map_or(Ok(Program(self.ops)), Err)
     }
 
-    /// The text of the current token, which is empty at the end.
-    pub(super) fn peek(&self) -> &'a str {
-        self.tokens[self.position].text
+    /// The symbol of the current token.
+    pub(super) fn peek(&self) -> Symbol {
+        self.current.symbol
     }
 
-    /// Whether the current token is this symbol or keyword.
-    pub(super) fn at(&self, expected: &str) -> bool {
-        self.peek().eq_ignore_ascii_case(expected)
+    /// The text of the current token.
+    fn text(&self) -> &'a str {
+        &self.expression[self.current.start..self.current.end]
+    }
+
+    /// The token after the current one.
+    fn following(&self) -> Token {
+        Token::at(self.expression, self.current.end)
+    }
+
+    pub(super) fn at(&self, expected: Symbol) -> bool {
+        self.peek() == expected
     }
 
     /// Whether a function's name and parenthesis follow.
     pub(super) fn at_call(&self) -> bool {
-        let next = self.tokens.get(self.position + 1);
-        token::is_word(self.peek())
-            && !self.at_keyword()
-            && next.is_some_and(|next| next.text == "(")
+        self.at(Symbol::Word) && self.following().symbol == Symbol::OpenParenthesis
     }
 
-    fn at_keyword(&self) -> bool {
-        KEYWORDS.iter().any(|keyword| self.at(keyword))
+    /// Moves on to the next token. The caller has checked that this one is not the end.
+    pub(super) fn advance(&mut self) {
+        self.previous = self.current;
+        self.current = self.following();
+        self.position += 1;
     }
 
-    /// Returns the current token and moves on to the next one.
-    pub(super) fn advance(&mut self) -> &'a str {
-        let text = self.peek();
-        self.position += usize::from(!text.is_empty());
-        text
-    }
-
-    /// Moves on if the current token is this symbol or keyword.
-    pub(super) fn eat(&mut self, expected: &str) -> bool {
+    /// Moves on if the current token has this symbol.
+    fn eat(&mut self, expected: Symbol) -> bool {
         let found = self.at(expected);
         if found {
             self.advance();
@@ -136,7 +134,7 @@ impl<'a> Parser<'a> {
         found
     }
 
-    pub(super) fn expect(&mut self, expected: &str) -> Result<(), Error> {
+    pub(super) fn expect(&mut self, expected: Symbol) -> Result<(), Error> {
         let found = self.eat(expected);
         found.then_some(()).ok_or_else(|| self.syntax_error())
     }
@@ -146,11 +144,13 @@ impl<'a> Parser<'a> {
         &mut self,
         element: fn(&mut Self) -> Result<T, Error>,
     ) -> Result<Vec<T>, Error> {
-        let mut elements = vec![element(self)?];
-        while self.eat(",") {
+        let mut elements = Vec::new();
+        loop {
             elements.push(element(self)?);
+            if !self.eat(Symbol::Comma) {
+                return Ok(elements);
+            }
         }
-        Ok(elements)
     }
 
     /// A function's name and operands.
@@ -160,7 +160,7 @@ impl<'a> Parser<'a> {
     ) -> Result<(&'a str, Vec<Operand<'a>>), Error> {
         let name = self.advance_operator()?;
         let operands = self.parenthesized(|parser| parser.list(operand))?;
-        self.expect(")")?;
+        self.expect(Symbol::CloseParenthesis)?;
         Ok((name, operands))
     }
 
@@ -180,7 +180,7 @@ impl<'a> Parser<'a> {
         &mut self,
         inner: impl FnOnce(&mut Self) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        self.expect("(")?;
+        self.expect(Symbol::OpenParenthesis)?;
         self.depth += 1;
         if self.depth > MAX_NESTED_OPERANDS {
             return Err(self.invalid("The expression has too many nested operands;"));
@@ -193,7 +193,7 @@ impl<'a> Parser<'a> {
     /// The end of the parentheses that begin at this position.
     pub(super) fn end_group(&mut self, start: usize) -> Result<(), Error> {
         let end = self.position;
-        self.expect(")")?;
+        self.expect(Symbol::CloseParenthesis)?;
         if self.last_group == Some((start + 1, end - 1)) {
             self.refuse("The expression has redundant parentheses;");
         }
@@ -205,17 +205,12 @@ impl<'a> Parser<'a> {
     pub(super) fn path(&mut self) -> Result<Path, Error> {
         let mut path = Path::attribute(self.name()?);
         loop {
-            if self.eat(".") {
+            if self.eat(Symbol::Dot) {
                 path.steps.push(Step::Member(self.name()?));
-            } else if self.eat("[") {
-                if !self
-                    .peek()
-                    .starts_with(|first: char| first.is_ascii_digit())
-                {
-                    return Err(self.syntax_error());
-                }
-                let index = self.advance();
-                self.expect("]")?;
+            } else if self.eat(Symbol::OpenBracket) {
+                let index = self.text();
+                self.expect(Symbol::Digits)?;
+                self.expect(Symbol::CloseBracket)?;
                 path.steps
                     .push(Step::Element(index.parse().unwrap_or_else(|_| {
                         self.refuse(&format!(
@@ -237,11 +232,10 @@ impl<'a> Parser<'a> {
     }
 
     fn name(&mut self) -> Result<String, Error> {
-        let token = self.peek();
+        let token = self.text();
         let mut name = token;
-        if token.starts_with('#') && token::is_substitute(token) {
-            self.used.insert(token.to_owned());
-            if let Some(found) = self.names.get(token) {
+        if self.at(Symbol::Name) {
+            if let Some(found) = self.substitutions.names.resolve(token) {
                 name = found;
             } else {
                 self.refuse(&format!(
@@ -249,7 +243,7 @@ impl<'a> Parser<'a> {
                      attribute name: {token}"
                 ));
             }
-        } else if !token::is_word(token) || self.at_keyword() {
+        } else if !self.at(Symbol::Word) {
             return Err(self.syntax_error());
         } else if reserved::is_reserved(token) {
             self.refuse(&format!(
@@ -263,7 +257,7 @@ impl<'a> Parser<'a> {
 
     /// Compiles a path or a constant as an operand.
     pub(super) fn path_or_constant(&mut self) -> Result<Operand<'a>, Error> {
-        if self.peek().starts_with(':') {
+        if self.at(Symbol::Value) {
             return self.constant();
         }
         let path = self.path()?;
@@ -272,24 +266,21 @@ impl<'a> Parser<'a> {
 
     /// Compiles a `:value`.
     pub(super) fn constant(&mut self) -> Result<Operand<'a>, Error> {
-        let token = self.peek();
-        if !token.starts_with(':') || !token::is_substitute(token) {
-            return Err(self.syntax_error());
-        }
-        self.advance();
-        self.used.insert(token.to_owned());
-        let Some(value) = self.values.get(token) else {
+        let token = self.text();
+        self.expect(Symbol::Value)?;
+        let Some(constant) = self.substitutions.values.resolve(token) else {
             self.refuse(&format!(
                 "An expression attribute value used in expression is not defined; attribute \
                  value: {token}"
             ));
             return Ok(Operand::default());
         };
-        self.count_bytes(value.size())?;
+        self.count_bytes(constant.size)?;
+        let value = constant.encoded.as_value();
         Ok(Operand {
             kind: Some(value.kind()),
             value: Some(value),
-            ..self.push(Op::Value(Encoded::from(value)))
+            ..self.push(Op::Value(constant.encoded.clone()))
         })
     }
 
@@ -346,7 +337,7 @@ impl<'a> Parser<'a> {
         ));
     }
 
-    /// Moves on from an operator or the name of a function.
+    /// Moves on from an operator or the name of a function, and returns its text.
     pub(super) fn advance_operator(&mut self) -> Result<&'a str, Error> {
         self.operators += 1;
         if self.operators > MAX_OPERATORS {
@@ -355,7 +346,9 @@ impl<'a> Parser<'a> {
                 self.operators
             )));
         }
-        Ok(self.advance())
+        let text = self.text();
+        self.advance();
+        Ok(text)
     }
 
     /// An expression of 4,096 bytes can name an attribute of 65,535 bytes a thousand times.
@@ -373,24 +366,25 @@ impl<'a> Parser<'a> {
         self.refused.get_or_insert(error);
     }
 
-    pub(super) fn invalid(&self, problem: &str) -> Error {
-        Error::validation(format!("Invalid {}: {problem}", self.member))
+    fn invalid(&self, problem: &str) -> Error {
+        invalid(self.member, problem)
     }
 
     /// The current token is not allowed here.
     pub(super) fn syntax_error(&self) -> Error {
-        let first = self.tokens[self.position.saturating_sub(1)];
-        let last = self.tokens.get(self.position + 1).or(self.tokens.last());
-        let end = last.map_or(0, |last| last.start + last.text.len());
-        let near = self.expression[first.start..end].trim_ascii_end();
+        let near = self.expression[self.previous.start..self.following().end].trim_ascii_end();
         let token = match self.peek() {
-            "" => "<EOF>",
-            token => token,
+            Symbol::End => "<EOF>",
+            _ => self.text(),
         };
         self.invalid(&format!(
             "Syntax error; token: \"{token}\", near: \"{near}\""
         ))
     }
+}
+
+fn invalid(member: &str, problem: &str) -> Error {
+    Error::validation(format!("Invalid {member}: {problem}"))
 }
 
 /// Expressions, or old parameters, become too large with their names and values.

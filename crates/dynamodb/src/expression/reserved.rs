@@ -2,10 +2,27 @@
 
 /// Whether DynamoDB reserves the word, in any letter case.
 pub(super) fn is_reserved(word: &str) -> bool {
-    let upper = word.bytes().map(|it| it.to_ascii_uppercase());
-    WORDS
-        .binary_search_by(|it| it.bytes().cmp(upper.clone()))
-        .is_ok()
+    word.len() <= size_of::<u128>() && PACKED.binary_search(&pack(word)).is_ok()
+}
+
+/// [`WORDS`] as numbers, which are quicker to compare.
+static PACKED: [u128; WORDS.len()] = {
+    let mut packed = [0; WORDS.len()];
+    let mut place = 0;
+    while place < WORDS.len() {
+        packed[place] = pack(WORDS[place]);
+        place += 1;
+    }
+    packed
+};
+
+/// A word of at most 16 bytes in capital letters, as a number that sorts like it.
+const fn pack(word: &str) -> u128 {
+    let mut bytes = [0; size_of::<u128>()];
+    let (used, _) = bytes.split_at_mut(word.len());
+    used.copy_from_slice(word.as_bytes());
+    used.make_ascii_uppercase();
+    u128::from_be_bytes(bytes)
 }
 
 /// In ascending order. The misspelt words are DynamoDB's.
@@ -76,3 +93,18 @@ const WORDS: [&str; 573] = [
     "WAIT", "WHEN", "WHENEVER", "WHERE", "WHILE", "WINDOW", "WITH", "WITHIN", "WITHOUT", "WORK",
     "WRAPPED", "WRITE", "YEAR", "ZONE",
 ];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_word_is_found_in_any_case_and_only_as_a_whole() {
+        for word in WORDS {
+            assert!(is_reserved(word) && is_reserved(&word.to_lowercase()));
+            for longer in [format!("{word}_"), format!("{word:_<17}")] {
+                assert!(!is_reserved(&longer), "{longer}");
+            }
+        }
+    }
+}

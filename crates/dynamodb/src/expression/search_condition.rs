@@ -188,7 +188,7 @@ impl Test {
     /// The partition key of the entries that pass this test of the `HASH` attribute.
     pub(crate) fn partition(&self, hash: &KeyAttribute) -> Result<Bytes, Error> {
         let values = self.values.iter();
-        let values = values.map(|value| key_bytes(hash, &value.as_value().to_value()));
+        let values = values.map(|value| key_bytes(hash, value.as_value()));
         let values = values.collect::<Result<Vec<_>, _>>()?;
         Ok(model::index::entries(&values, &[], &(Unbounded, Unbounded)).key)
     }

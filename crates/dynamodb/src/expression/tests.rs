@@ -1,5 +1,5 @@
 use items::program::{Op, Path, Step};
-use items::{Encoded, EncodedItem, Kind};
+use items::{Encoded, EncodedItem, Kind, Value};
 use proptest::prelude::*;
 
 use super::*;
@@ -21,12 +21,13 @@ const SUBSTITUTIONS: &str = r##"{
     }
 }"##;
 
-fn substitutions(request: &str) -> Result<Substitutions, String> {
-    Substitutions::parse_naming_keys(&Json::parse(request.as_bytes()).unwrap())
-        .map_err(|error| error.message)
+/// Leaks the request, from which the result borrows.
+fn substitutions(request: &str) -> Result<Substitutions<'static>, String> {
+    let request = Json::parse(request.to_owned().leak().as_bytes()).unwrap();
+    Substitutions::parse_naming_keys(Box::leak(Box::new(request))).map_err(|error| error.message)
 }
 
-fn standard() -> Substitutions {
+fn standard() -> Substitutions<'static> {
     substitutions(SUBSTITUTIONS).unwrap()
 }
 
@@ -508,6 +509,22 @@ fn a_program_can_not_become_much_larger_than_the_request() {
             .projection(&vec!["#a.b"; 800].join(","))
             .is_err()
     );
+}
+
+#[test]
+fn of_a_repeated_key_the_last_counts_and_unused_keys_are_listed_once_in_order() {
+    let request = r##"{
+        "ExpressionAttributeNames": {"#a": "first", "#a": "last"},
+        "ExpressionAttributeValues": {
+            ":z": {"N": "0"}, ":v": {"N": "1"}, ":b": {"N": "0"}, ":v": {"N": "2"}, ":z": {"N": "0"}
+        }
+    }"##;
+    let mut substitutions = substitutions(request).unwrap();
+    let program = substitutions.condition("FilterExpression", "#a = :v");
+    let expected = [Op::Attribute(path("last")), number(2), Op::Equal];
+    assert_eq!(program.unwrap().0, expected);
+    let unused = substitutions.finish().unwrap_err().message;
+    assert!(unused.ends_with("keys: {:b, :z}"), "{unused}");
 }
 
 #[test]

@@ -1,58 +1,138 @@
 //! Splitting an expression into tokens.
 
-/// A word, a number, a symbol, a `#name` or a `:value`. The last token of an expression is empty.
+/// What a token means to the grammar.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Symbol {
+    /// A word that is no keyword: an attribute or a function.
+    Word,
+    Digits,
+    /// `#name`
+    Name,
+    /// `:value`
+    Value,
+    Add,
+    And,
+    Between,
+    Delete,
+    In,
+    Not,
+    Or,
+    Remove,
+    Set,
+    OpenParenthesis,
+    CloseParenthesis,
+    OpenBracket,
+    CloseBracket,
+    Comma,
+    Dot,
+    Plus,
+    Minus,
+    Equal,
+    NotEqual,
+    Less,
+    LessOrEqual,
+    Greater,
+    GreaterOrEqual,
+    /// A character that no rule of the grammar accepts.
+    Unknown,
+    /// The end of the expression. Its text is empty.
+    End,
+}
+
+/// They count in any letter case.
+const KEYWORDS: [(&str, Symbol); 9] = [
+    ("ADD", Symbol::Add),
+    ("AND", Symbol::And),
+    ("BETWEEN", Symbol::Between),
+    ("DELETE", Symbol::Delete),
+    ("IN", Symbol::In),
+    ("NOT", Symbol::Not),
+    ("OR", Symbol::Or),
+    ("REMOVE", Symbol::Remove),
+    ("SET", Symbol::Set),
+];
+
+/// A word, a number, an operator, a `#name` or a `:value`.
 #[derive(Clone, Copy)]
-pub(super) struct Token<'a> {
+pub(super) struct Token {
+    pub(super) symbol: Symbol,
     /// Where it begins in the expression.
     pub(super) start: usize,
-    pub(super) text: &'a str,
+    /// Where it ends.
+    pub(super) end: usize,
 }
 
-/// Splits an expression. Characters that have no meaning become symbols, which no rule of the
-/// grammar accepts.
-pub(super) fn split(expression: &str) -> Vec<Token<'_>> {
-    let mut tokens = Vec::with_capacity(16);
-    let mut rest = expression;
-    loop {
-        rest = rest.trim_ascii_start();
+impl Token {
+    /// The first token at this place of an expression, or after it.
+    pub(super) fn at(expression: &str, place: usize) -> Self {
+        let rest = expression[place..].trim_ascii_start();
         let start = expression.len() - rest.len();
-        let (text, after) = rest.split_at(length(rest));
-        tokens.push(Token { start, text });
-        if text.is_empty() {
-            return tokens;
+        let (symbol, length) = first(rest);
+        Self {
+            symbol,
+            start,
+            end: start + length,
         }
-        rest = after;
     }
 }
 
-/// The length of the token with which the text begins.
-fn length(text: &str) -> usize {
-    let count = |belongs: fn(u8) -> bool| {
-        text.bytes()
-            .skip(1)
-            .take_while(|byte| belongs(*byte))
-            .count()
-    };
-    match text.chars().next() {
-        None => 0,
-        Some('#' | ':' | 'a'..='z' | 'A'..='Z') => 1 + count(is_word_byte),
-        Some('0'..='9') => 1 + count(|byte| byte.is_ascii_digit()),
-        Some('<') if text.starts_with("<=") || text.starts_with("<>") => 2,
-        Some('>') if text.starts_with(">=") => 2,
-        Some(other) => other.len_utf8(),
+/// The symbol with which the text begins, and its length.
+fn first(text: &str) -> (Symbol, usize) {
+    match text.as_bytes() {
+        [] => (Symbol::End, 0),
+        [b'a'..=b'z' | b'A'..=b'Z', rest @ ..] => {
+            let length = 1 + word_length(rest);
+            (of_word(&text[..length]), length)
+        }
+        [b'0'..=b'9', ..] => {
+            let digits = text.bytes().take_while(u8::is_ascii_digit);
+            (Symbol::Digits, digits.count())
+        }
+        [sign @ (b'#' | b':'), rest @ ..] => match word_length(rest) {
+            0 => (Symbol::Unknown, 1),
+            length if *sign == b'#' => (Symbol::Name, 1 + length),
+            length => (Symbol::Value, 1 + length),
+        },
+        [b'<', b'>', ..] => (Symbol::NotEqual, 2),
+        [b'<', b'=', ..] => (Symbol::LessOrEqual, 2),
+        [b'>', b'=', ..] => (Symbol::GreaterOrEqual, 2),
+        [b'<', ..] => (Symbol::Less, 1),
+        [b'>', ..] => (Symbol::Greater, 1),
+        [b'=', ..] => (Symbol::Equal, 1),
+        [b'(', ..] => (Symbol::OpenParenthesis, 1),
+        [b')', ..] => (Symbol::CloseParenthesis, 1),
+        [b'[', ..] => (Symbol::OpenBracket, 1),
+        [b']', ..] => (Symbol::CloseBracket, 1),
+        [b',', ..] => (Symbol::Comma, 1),
+        [b'.', ..] => (Symbol::Dot, 1),
+        [b'+', ..] => (Symbol::Plus, 1),
+        [b'-', ..] => (Symbol::Minus, 1),
+        _ => (Symbol::Unknown, text.ceil_char_boundary(1)),
     }
 }
 
-fn is_word_byte(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || byte == b'_'
+/// How many of the first bytes can be in a word.
+fn word_length(bytes: &[u8]) -> usize {
+    let belongs = |byte: &&u8| byte.is_ascii_alphanumeric() || **byte == b'_';
+    bytes.iter().take_while(belongs).count()
 }
 
-/// A word without a sign before it.
-pub(super) fn is_word(text: &str) -> bool {
-    text.starts_with(|first: char| first.is_ascii_alphabetic())
+fn of_word(word: &str) -> Symbol {
+    let mut keywords = KEYWORDS.iter();
+    let keyword = keywords.find(|(text, _)| text.eq_ignore_ascii_case(word));
+    keyword.map_or(Symbol::Word, |(_, symbol)| *symbol)
 }
 
-/// A whole `#name` or `:value`.
-pub(super) fn is_substitute(text: &str) -> bool {
-    text.len() > 1 && text.starts_with(['#', ':']) && text.bytes().skip(1).all(is_word_byte)
+/// Whether the whole text is one token with this symbol.
+pub(super) fn is(text: &str, symbol: Symbol) -> bool {
+    first(text) == (symbol, text.len())
+}
+
+/// Whether any token of the expression has this symbol.
+pub(super) fn contains(expression: &str, symbol: Symbol) -> bool {
+    let mut token = Token::at(expression, 0);
+    while token.symbol != symbol && token.symbol != Symbol::End {
+        token = Token::at(expression, token.end);
+    }
+    token.symbol == symbol
 }

@@ -4,24 +4,31 @@ use items::Kind;
 use items::program::Op;
 
 use super::condition;
-use super::parser::{Operand, Parser};
+use super::parser::{Operand, Parser, USUAL_OPS};
+use super::token::Symbol;
 use crate::Error;
 
-const SECTIONS: [&str; 4] = ["SET", "REMOVE", "ADD", "DELETE"];
+const SECTIONS: [(Symbol, &str); 4] = [
+    (Symbol::Set, "SET"),
+    (Symbol::Remove, "REMOVE"),
+    (Symbol::Add, "ADD"),
+    (Symbol::Delete, "DELETE"),
+];
 const SETS: [Kind; 3] = [Kind::SS, Kind::NS, Kind::BS];
 const NUMBERS_AND_SETS: [Kind; 4] = [Kind::N, Kind::SS, Kind::NS, Kind::BS];
 
 impl<'a> Parser<'a> {
     /// Compiles an update.
     pub(super) fn update(&mut self) -> Result<(), Error> {
+        self.ops.reserve(USUAL_OPS);
         let mut seen = [false; SECTIONS.len()];
-        while !self.peek().is_empty() || seen == [false; SECTIONS.len()] {
-            let section = SECTIONS.iter().position(|section| self.at(section));
+        while !self.at(Symbol::End) || seen == [false; SECTIONS.len()] {
+            let section = SECTIONS.iter().position(|(symbol, _)| self.at(*symbol));
             let section = section.ok_or_else(|| self.syntax_error())?;
             if seen[section] {
+                let (_, name) = SECTIONS[section];
                 self.refuse(&format!(
-                    "The \"{}\" section can only be used once in an update expression;",
-                    SECTIONS[section]
+                    "The \"{name}\" section can only be used once in an update expression;"
                 ));
             }
             seen[section] = true;
@@ -33,7 +40,7 @@ impl<'a> Parser<'a> {
 
     fn set(&mut self) -> Result<(), Error> {
         let path = self.path()?;
-        self.expect("=")?;
+        self.expect(Symbol::Equal)?;
         self.value()?;
         self.ops.push(Op::Set(path));
         Ok(())
@@ -74,14 +81,14 @@ impl<'a> Parser<'a> {
 
     /// The right-hand side of SET. `None` for a sum, which can't be a part of another one.
     fn value(&mut self) -> Result<Option<Operand<'a>>, Error> {
-        let first = if self.at("(") {
+        let first = if self.at(Symbol::OpenParenthesis) {
             self.group(Self::value)?
         } else {
             Some(self.update_operand()?)
         };
         let op = match self.peek() {
-            "+" => Op::Add,
-            "-" => Op::Subtract,
+            Symbol::Plus => Op::Add,
+            Symbol::Minus => Op::Subtract,
             _ => return Ok(first),
         };
         let first = first.ok_or_else(|| self.syntax_error())?;
@@ -94,7 +101,7 @@ impl<'a> Parser<'a> {
     }
 
     fn update_operand(&mut self) -> Result<Operand<'a>, Error> {
-        if self.at("(") {
+        if self.at(Symbol::OpenParenthesis) {
             self.group(Self::update_operand)
         } else if self.at_call() {
             let (name, operands) = self.call(Self::update_operand)?;

@@ -153,7 +153,7 @@ impl<'a> Comparison<'a> {
         Ok(KeyTest {
             attribute: self.attribute.to_owned(),
             op: self.op(),
-            values: self.values,
+            values: self.values.iter().map(Encoded::from).collect(),
         })
     }
 

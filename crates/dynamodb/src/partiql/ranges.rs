@@ -6,7 +6,7 @@
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
 use bytes::Bytes;
-use items::{KeyAttribute, KeySchema, Op, Value};
+use items::{Encoded, KeyAttribute, KeySchema, Op, Value};
 use model::{Index, Partition};
 
 use super::condition::Condition;
@@ -210,7 +210,7 @@ fn range(key: &KeyAttribute, op: &Op, values: &[&Value]) -> Result<Range, Error>
     let test = KeyTest {
         attribute: String::new(),
         op: op.clone(),
-        values: values.iter().copied().cloned().collect(),
+        values: values.iter().copied().map(Encoded::from).collect(),
     };
     test.range(key)
 }

@@ -100,8 +100,10 @@ pub(super) fn page(page: &ReadPage) -> Need {
         .map_or("dynamodb:Scan", |condition| {
             facts.add_names(condition.0.iter().map(|test| &test.attribute));
             let equal = condition.0.iter().filter(|test| test.op == Op::Equal);
-            let equal =
-                equal.filter_map(|it| Some((it.attribute.clone(), it.values.first()?.clone())));
+            let equal = equal.filter_map(|it| {
+                let value = it.values.first()?.as_value().to_value();
+                Some((it.attribute.clone(), value))
+            });
             facts.keys = Keys::Equal(equal.collect());
             "dynamodb:Query"
         });

@@ -19,7 +19,7 @@ fn an_update_becomes_a_program_for_a_stack() {
                 Op::Remove(path("b")),
                 number(1),
                 Op::AddTo(path("c")),
-                Op::Value(Encoded::from(&standard().values[":ss"])),
+                Op::Value(standard().values.resolve(":ss").unwrap().encoded.clone()),
                 Op::DeleteFrom(path("d")),
             ],
         ),
