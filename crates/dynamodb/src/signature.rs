@@ -5,18 +5,21 @@ use std::collections::HashSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use http::{HeaderMap, HeaderValue};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
+use http::header::{AUTHORIZATION, DATE};
+use http::{HeaderMap, HeaderName};
+use percent_encoding::percent_decode_str;
 use quick_cache::sync::Cache;
 use ring::{digest, hmac};
 
 use crate::access::{AccessKey, AccessKeys};
 use crate::{Error, Exception, time};
 
+mod canonical;
 mod signer;
 #[cfg(test)]
 mod tests;
 
+use canonical::{hash, normalize_query, text_to_sign};
 pub use signer::Signer;
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
@@ -28,12 +31,10 @@ const WEEK: u64 = 604_800;
 pub const CACHED_TEMPORARY_KEYS: usize = 4096;
 /// The client chooses the region in a credential. Long ones in the cache would use up the memory.
 const MAX_CACHED_CREDENTIAL_BYTES: usize = 512;
-/// The characters that are encoded in canonical requests.
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'.')
-    .remove(b'_')
-    .remove(b'~');
+
+// A name that is given as text is parsed at each use.
+static AMZ_DATE: HeaderName = HeaderName::from_static("x-amz-date");
+static SECURITY_TOKEN: HeaderName = HeaderName::from_static("x-amz-security-token");
 
 /// The parts of a request that a signature covers, as the client sent them.
 #[derive(Debug, Clone, Copy)]
@@ -85,10 +86,38 @@ impl<T: TemporaryKey> TemporaryKey for Arc<T> {
     }
 }
 
+type Signature = [u8; digest::SHA256_OUTPUT_LEN];
+
+/// The fields of the header `Authorization`. Of a repeated one, the first counts.
+#[derive(Default)]
+struct Fields<'a> {
+    credential: Option<&'a str>,
+    signed_headers: Option<&'a str>,
+    signature: Option<&'a str>,
+}
+
+impl<'a> Fields<'a> {
+    /// `text` is what follows the algorithm.
+    fn parse(text: &'a str) -> Self {
+        let mut fields = Self::default();
+        for field in text.split(',').map(str::trim_ascii) {
+            if let Some(value) = field.strip_prefix("Credential=") {
+                fields.credential.get_or_insert(value);
+            } else if let Some(value) = field.strip_prefix("SignedHeaders=") {
+                fields.signed_headers.get_or_insert(value);
+            } else if let Some(value) = field.strip_prefix("Signature=") {
+                fields.signature.get_or_insert(value);
+            }
+        }
+        fields
+    }
+}
+
 /// What a request says about its signature. The form and the time are right.
 struct Claim<'a> {
     credential: Cow<'a, str>,
-    signature: Vec<u8>,
+    /// `None` if it is not the hexadecimal form of one.
+    signature: Option<Signature>,
     signed_headers: Cow<'a, str>,
     date: Cow<'a, str>,
     is_presigned: bool,
@@ -143,7 +172,7 @@ impl Verifier {
             claim.check(request, &query, key.secret(), &self.signing_keys)?;
             return Ok(Signatory::Key(key));
         }
-        let token = request.headers.get("x-amz-security-token");
+        let token = request.headers.get(&SECURITY_TOKEN);
         let token = token.and_then(|it| it.to_str().ok()).map(Cow::from);
         let token = token.or_else(|| parameter(&query, "X-Amz-Security-Token"));
         let key = open(id, &token.ok_or_else(Error::unrecognized_client)?)?;
@@ -164,9 +193,9 @@ impl<'a> Claim<'a> {
         query: &'a [(String, String)],
         now_seconds: u64,
     ) -> Result<Self, Error> {
-        let header = |name| headers.get(name)?.to_str().ok();
+        let header = |name: &HeaderName| headers.get(name)?.to_str().ok();
         let parameter = |name: &str| parameter(query, name);
-        let authorization = header("authorization").and_then(|value| value.strip_prefix(ALGORITHM));
+        let authorization = header(&AUTHORIZATION).and_then(|value| value.strip_prefix(ALGORITHM));
         let presigned = parameter("X-Amz-Algorithm").is_some_and(|value| value == ALGORITHM);
         match (authorization, presigned) {
             (Some(_), true) => {
@@ -180,46 +209,31 @@ impl<'a> Claim<'a> {
             }
             _ => {}
         }
-        let field = |name: &str| {
+        let fields = Fields::parse(authorization.unwrap_or_default());
+        let field = |name: &str, in_header: Option<Cow<'a, str>>| {
             let (source, value) = match authorization {
                 None => ("Query string", parameter(&format!("X-Amz-{name}"))),
-                Some(_) if name == "Date" => {
-                    let date = header("x-amz-date").map(Cow::from);
-                    (
-                        "Authorization header",
-                        date.or_else(|| header("date").map(basic_format)),
-                    )
-                }
-                Some(fields) => {
-                    let mut fields = fields.split(',').map(str::trim);
-                    let field =
-                        fields.find_map(|field| field.strip_prefix(name)?.strip_prefix('='));
-                    ("Authorization header", field.map(Cow::from))
-                }
+                Some(_) => ("Authorization header", in_header),
             };
             let message = || format!("{source} requires '{name}' parameter.");
             value.ok_or_else(|| Error::new(Exception::IncompleteSignature, message()))
         };
 
-        let credential = field("Credential")?;
-        let signature = decode_hex(&field("Signature")?);
-        let signed_headers = field("SignedHeaders")?;
-        let date = field("Date")?;
+        let credential = field("Credential", fields.credential.map(Cow::from))?;
+        let signature = decode_hex(&field("Signature", fields.signature.map(Cow::from))?);
+        let signed_headers = field("SignedHeaders", fields.signed_headers.map(Cow::from))?;
+        let date = header(&AMZ_DATE).map(Cow::from);
+        let date = field("Date", date.or_else(|| header(&DATE).map(basic_format)))?;
         let lifetime = if presigned {
             // With an invalid number, the URL has expired.
-            field("Expires")?.parse().unwrap_or(0).min(WEEK)
+            field("Expires", None)?.parse().unwrap_or(0).min(WEEK)
         } else {
             TOLERANCE
         };
         check_time(&date, lifetime, now_seconds)?;
         check_signed_headers(&signed_headers, headers)?;
         let (_, scope) = credential.split_once('/').unwrap_or_default();
-        let region = scope.split('/').nth(1).unwrap_or_default();
-        let expected = [&date[..8], "/", region, "/", service, "/aws4_request"].concat();
-        if scope != expected {
-            let message = format!("Credential should be scoped to '{expected}', not '{scope}'.");
-            return Err(invalid(message));
-        }
+        check_scope(scope, &date[..8], service)?;
         Ok(Self {
             credential,
             signature,
@@ -246,19 +260,9 @@ impl<'a> Claim<'a> {
         let is_cached = cached.is_some();
         let signing_key = cached.unwrap_or_else(|| signing_key(secret, scope));
         let is_signed = |payload: &[u8]| {
-            let canonical = hash(&canonical_request(
-                request,
-                query,
-                &self.signed_headers,
-                payload,
-            ));
-            let lines = [
-                ALGORITHM.as_bytes(),
-                self.date.as_bytes(),
-                scope.as_bytes(),
-                &canonical,
-            ];
-            hmac::verify(&signing_key, &lines.join(&b'\n'), &self.signature).is_ok()
+            let canonical = canonical::request(request, query, &self.signed_headers, payload);
+            let text = text_to_sign(canonical, &self.date, scope);
+            (self.signature).is_some_and(|it| hmac::verify(&signing_key, &text, &it).is_ok())
         };
         // A presigned URL may be valid for any body.
         let valid =
@@ -278,21 +282,43 @@ impl<'a> Claim<'a> {
     }
 }
 
+/// The scope must be `DAY/REGION/SERVICE/aws4_request`, with any region.
+fn check_scope(scope: &str, day: &str, service: &str) -> Result<(), Error> {
+    let region = scope.split('/').nth(1).unwrap_or_default();
+    let expected = [day, "/", region, "/", service, "/aws4_request"];
+    if expected.into_iter().try_fold(scope, str::strip_prefix) == Some("") {
+        return Ok(());
+    }
+    let expected = expected.concat();
+    Err(invalid(format!(
+        "Credential should be scoped to '{expected}', not '{scope}'."
+    )))
+}
+
 fn check_signed_headers(signed_headers: &str, headers: &HeaderMap) -> Result<(), Error> {
-    let is_signed = |wanted| signed_headers.split(';').any(|name| name == wanted);
-    if !is_signed("host") {
+    let (mut has_host, mut has_target) = (false, false);
+    // SDKs sort the names, and write them in lower case. Then none can be repeated.
+    let mut is_ascending = !has_capitals(signed_headers);
+    let mut previous = None;
+    for name in signed_headers.split(';') {
+        has_host |= name == "host";
+        has_target |= name == "x-amz-target";
+        is_ascending &= previous < Some(name);
+        previous = Some(name);
+    }
+    if !has_host {
         return Err(invalid(
             "'Host' must be a 'SignedHeader' in the AWS Authorization.",
         ));
     }
     // Otherwise a presigned URL for one operation would be valid for all of them.
-    if headers.contains_key("x-amz-target") && !is_signed("x-amz-target") {
+    if !has_target && headers.contains_key("x-amz-target") {
         return Err(invalid(
             "'X-Amz-Target' must be a 'SignedHeader' in the AWS Authorization.",
         ));
     }
     // Otherwise, a short request could sign the same long header many thousand times.
-    if has_repetitions(signed_headers) {
+    if !is_ascending && has_repetitions(signed_headers) {
         return Err(invalid("'SignedHeaders' names a header more than once."));
     }
     Ok(())
@@ -301,20 +327,21 @@ fn check_signed_headers(signed_headers: &str, headers: &HeaderMap) -> Result<(),
 /// The id of the access key that the header `Authorization` names. Nothing is verified.
 pub fn named_key(headers: &HeaderMap) -> Option<&str> {
     let (_, credential) = headers
-        .get("authorization")?
+        .get(AUTHORIZATION)?
         .to_str()
         .ok()?
         .split_once("Credential=")?;
     credential.split('/').next()
 }
 
+fn has_capitals(text: &str) -> bool {
+    // Without an early end, the loop takes many bytes at a time.
+    let bytes = text.bytes();
+    bytes.fold(false, |found, byte| found | byte.is_ascii_uppercase())
+}
+
 /// Whether a list of headers names one twice.
 fn has_repetitions(names: &str) -> bool {
-    // SDKs sort the names, and write them in lower case.
-    let is_lower_case = !names.bytes().any(|byte| byte.is_ascii_uppercase());
-    if is_lower_case && names.split(';').is_sorted_by(|one, next| one < next) {
-        return false;
-    }
     let mut seen = HashSet::new();
     !names
         .split(';')
@@ -337,23 +364,22 @@ fn basic_format(date: &str) -> Cow<'_, str> {
 
 /// `lifetime` is for how many seconds after `date` the signature is valid.
 fn check_time(date: &str, lifetime: u64, now: u64) -> Result<(), Error> {
-    let shape = date
-        .bytes()
-        .map(|it| if it.is_ascii_digit() { b'0' } else { it });
-    if !shape.eq(*b"00000000T000000Z") {
+    let Some(signed) = digits_of(date) else {
         let message = format!("Date must be in ISO-8601 'basic format'. Got '{date}'.");
         return Err(Error::new(Exception::IncompleteSignature, message));
-    }
-    // In this format, texts sort like the times that they stand for.
-    let earliest = format_time(now.saturating_sub(lifetime));
-    let latest = format_time(now.saturating_add(TOLERANCE));
-    if *date < *earliest {
+    };
+    let earliest = now.saturating_sub(lifetime);
+    let latest = now.saturating_add(TOLERANCE);
+    // These numbers sort like the times that they stand for.
+    if signed < time::digits(earliest) {
+        let earliest = format_time(earliest);
         let (now, minutes) = (format_time(now), lifetime as f64 / 60.0);
         return Err(invalid(format!(
             "Signature expired: {date} is now earlier than {earliest} ({now} - {minutes} min.)"
         )));
     }
-    if *date > *latest {
+    if signed > time::digits(latest) {
+        let latest = format_time(latest);
         let now = format_time(now);
         return Err(invalid(format!(
             "Signature not yet current: {date} is still later than {latest} ({now} + 5 min.)"
@@ -362,48 +388,17 @@ fn check_time(date: &str, lifetime: u64, now: u64) -> Result<(), Error> {
     Ok(())
 }
 
-/// What the client signed. `payload` is the body's hash.
-fn canonical_request(
-    request: &SignedRequest<'_>,
-    query: &[(String, String)],
-    signed_headers: &str,
-    payload: &[u8],
-) -> Vec<u8> {
-    let query = query.iter().filter(|(name, _)| name != "X-Amz-Signature");
-    let query: Vec<_> = query
-        .map(|(name, value)| format!("{name}={value}"))
-        .collect();
-    let (path, query) = (normalize_path(request.path), query.join("&"));
-    // With room for a session token.
-    let mut canonical = Vec::with_capacity(1024);
-    for line in [request.method, &path, &query] {
-        canonical.extend_from_slice(line.as_bytes());
-        canonical.push(b'\n');
+/// `20150830T123600Z` as the number 20150830123600. `None` for a text of another form.
+fn digits_of(date: &str) -> Option<u64> {
+    let (day, [b'T', time @ .., b'Z']) = date.as_bytes().split_first_chunk::<8>()? else {
+        return None;
+    };
+    let time: &[u8; 6] = time.try_into().ok()?;
+    let mut number = 0;
+    for digit in day.iter().chain(time) {
+        number = 10 * number + u64::from(char::from(*digit).to_digit(10)?);
     }
-    for name in signed_headers.split(';') {
-        canonical.extend_from_slice(name.as_bytes());
-        let values = request
-            .headers
-            .get_all(name)
-            .iter()
-            .map(HeaderValue::as_bytes);
-        for (index, value) in values.enumerate() {
-            canonical.push(if index == 0 { b':' } else { b',' });
-            let words = value
-                .split(u8::is_ascii_whitespace)
-                .filter(|word| !word.is_empty());
-            for (index, word) in words.enumerate() {
-                canonical.extend_from_slice(if index == 0 { b"" } else { b" " });
-                canonical.extend_from_slice(word);
-            }
-        }
-        canonical.push(b'\n');
-    }
-    for line in [signed_headers.as_bytes(), payload] {
-        canonical.push(b'\n');
-        canonical.extend_from_slice(line);
-    }
-    canonical
+    Some(number)
 }
 
 /// The scope is the credential without the access key's id.
@@ -416,53 +411,10 @@ fn signing_key(secret: &str, scope: &str) -> hmac::Key {
     })
 }
 
-/// The parameters' names and values, sorted. Clients encode them in different ways.
-fn normalize_query(query: &str) -> Vec<(String, String)> {
-    let normalize = |text| encode(&Cow::from(percent_decode_str(text)));
-    let parameters = query.split('&').filter(|parameter| !parameter.is_empty());
-    let mut parameters: Vec<_> = parameters
-        .map(|parameter| {
-            let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
-            (normalize(name), normalize(value))
-        })
-        .collect();
-    parameters.sort_unstable();
-    parameters
-}
-
-/// Clients sign the path without superfluous segments, and encode it once more.
-fn normalize_path(path: &str) -> String {
-    let mut segments = Vec::new();
-    for segment in path.split('/') {
-        match segment {
-            "" | "." => {}
-            ".." => drop(segments.pop()),
-            _ => segments.push(encode(segment.as_bytes())),
-        }
-    }
-    let end = match segments[..] {
-        [_, ..] if path.ends_with('/') => "/",
-        _ => "",
-    };
-    ["/", &segments.join("/"), end].concat()
-}
-
-fn encode(text: &[u8]) -> String {
-    percent_encode(text, RESERVED).to_string()
-}
-
-/// SHA-256 in hexadecimal.
-fn hash(data: &[u8]) -> [u8; 64] {
-    let hash = digest::digest(&digest::SHA256, data);
-    let mut digits = [0; 64];
-    // It fails only if the digits don't fit.
-    let _ = base16ct::lower::encode(hash.as_ref(), &mut digits);
-    digits
-}
-
-/// A text that is not hexadecimal becomes empty, which is no valid signature.
-fn decode_hex(text: &str) -> Vec<u8> {
-    base16ct::mixed::decode_vec(text).unwrap_or_default()
+fn decode_hex(text: &str) -> Option<Signature> {
+    let mut signature = Signature::default();
+    let length = base16ct::mixed::decode(text, &mut signature).ok()?.len();
+    (length == signature.len()).then_some(signature)
 }
 
 /// Seconds since the Unix epoch like `20150830T123600Z`.

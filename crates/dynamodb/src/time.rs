@@ -1,6 +1,6 @@
 //! Times as text, in UTC.
 
-use chrono::{DateTime, Datelike, Timelike, Utc};
+use chrono::{DateTime, Datelike, NaiveDateTime, Timelike, Utc};
 
 /// Milliseconds since the Unix epoch like `2015-08-30T12:36:00.123Z`.
 pub fn utc(millis: u64) -> String {
@@ -14,12 +14,9 @@ pub fn utc(millis: u64) -> String {
 /// Seconds since the Unix epoch like `2015-08-30T12:36:00`, with these separators in place of `-`
 /// and `:`, and followed by `end`. The calendar ends in the year 262142.
 pub(crate) fn format(seconds: u64, [dash, colon]: [&str; 2], end: &str) -> String {
-    let time = i64::try_from(seconds)
-        .ok()
-        .and_then(|it| DateTime::from_timestamp(it, 0));
-    let time = time.unwrap_or(DateTime::<Utc>::MAX_UTC).naive_utc();
+    let time = calendar(seconds);
     let year = time.year().unsigned_abs();
-    // Each signature needs two of these, and `format!` takes several times as long.
+    // `format!` takes several times as long.
     let mut text = String::with_capacity(32);
     if year >= 10_000 {
         text.push_str(&(year / 10_000).to_string());
@@ -40,6 +37,23 @@ pub(crate) fn format(seconds: u64, [dash, colon]: [&str; 2], end: &str) -> Strin
         text.push_str(after);
     }
     text
+}
+
+/// Seconds since the Unix epoch as a number like `20150830123600`.
+pub(crate) fn digits(seconds: u64) -> u64 {
+    let time = calendar(seconds);
+    let year = u64::from(time.year().unsigned_abs());
+    let (month, day) = (time.month(), time.day());
+    let parts = [month, day, time.hour(), time.minute(), time.second()];
+    let append = |digits, part| 100 * digits + u64::from(part);
+    parts.into_iter().fold(year, append)
+}
+
+fn calendar(seconds: u64) -> NaiveDateTime {
+    let time = i64::try_from(seconds)
+        .ok()
+        .and_then(|it| DateTime::from_timestamp(it, 0));
+    time.unwrap_or(DateTime::<Utc>::MAX_UTC).naive_utc()
 }
 
 #[cfg(test)]

@@ -4,7 +4,8 @@ use http::header::InvalidHeaderValue;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use ring::hmac;
 
-use super::{ALGORITHM, SignedRequest, canonical_request, format_time, hash, signing_key};
+use super::canonical::{self, hash, text_to_sign};
+use super::{ALGORITHM, SignedRequest, format_time, signing_key};
 
 /// An access key for a region. It holds secrets, so it has no `Debug`.
 pub struct Signer<'a> {
@@ -42,13 +43,9 @@ impl Signer<'_> {
             headers,
             body,
         };
-        let canonical = hash(&canonical_request(&request, &[], &names, &hash(body)));
+        let canonical = canonical::request(&request, &[], &names, &hash(body));
         let scope = format!("{}/{}/dynamodb/aws4_request", &date[..8], self.region);
-        let text = [
-            format!("{ALGORITHM}\n{date}\n{scope}\n").as_bytes(),
-            &canonical,
-        ]
-        .concat();
+        let text = text_to_sign(canonical, &date, &scope);
         let signature = hmac::sign(&signing_key(self.secret, &scope), &text);
         let value = format!(
             "{ALGORITHM} Credential={}/{scope}, SignedHeaders={names}, Signature={}",

@@ -1,4 +1,4 @@
-use http::{HeaderName, HeaderValue};
+use http::HeaderValue;
 use proptest::prelude::*;
 
 use super::*;
@@ -140,12 +140,12 @@ fn published_examples() {
         names.sort_unstable();
         let (parts, scope) = (request.parts(), "20150830/us-east-1/service/aws4_request");
         let query = normalize_query(parts.query);
-        let canonical = canonical_request(&parts, &query, &names.join(";"), &hash(parts.body));
+        let canonical = canonical::request(&parts, &query, &names.join(";"), &hash(parts.body));
         let signed = format!(
             "{ALGORITHM}\n20150830T123600Z\n{scope}\n{}",
             hash(&canonical).escape_ascii()
         );
-        let (key, signature) = (signing_key(SECRET, scope), decode_hex(signature));
+        let (key, signature) = (signing_key(SECRET, scope), decode_hex(signature).unwrap());
         let verified = hmac::verify(&key, signed.as_bytes(), &signature);
         assert!(verified.is_ok(), "{}", String::from_utf8_lossy(&canonical));
     };
@@ -291,6 +291,9 @@ fn wrong_signatures_are_refused() {
         (put("Signature=57", "Signature=58"), mismatch),
         (put("Signature=57", "Signature=xy"), mismatch),
         (put("Signature=57", "Signature="), mismatch),
+        (put("b9c4", "b9"), mismatch),
+        (put("b9c4", "b9c400"), mismatch),
+        (put("Signature=", "Signature=00, Signature="), mismatch),
         (put("content-type;", ""), mismatch),
         (put_item().without("content-type"), mismatch),
         (url("{}", "{ }"), mismatch),
@@ -306,6 +309,14 @@ fn wrong_signatures_are_refused() {
         ),
         (
             put("host;", "host;Host;"),
+            "InvalidSignature: 'SignedHeaders' names a header more than once",
+        ),
+        (
+            put("host;", "host;host;"),
+            "InvalidSignature: 'SignedHeaders' names a header more than once",
+        ),
+        (
+            put("content-type;", "Host;"),
             "InvalidSignature: 'SignedHeaders' names a header more than once",
         ),
         (
@@ -394,6 +405,7 @@ fn times() {
         (4_107_542_400, "21000301T000000Z"),
     ] {
         assert_eq!(format_time(seconds), text);
+        assert_eq!(digits_of(text), Some(time::digits(seconds)));
     }
 }
 
