@@ -142,7 +142,7 @@ fn read_each<T>(
     let (mut all, mut line) = (Vec::new(), Vec::new());
     while read_line(text, &mut line)? {
         environment::give_way();
-        let found = Json::parse(&line).ok().as_ref().and_then(&read);
+        let found = item_file::line(&line).ok().as_ref().and_then(&read);
         all.push(found.ok_or_else(|| format!("has an invalid line {}", first + all.len()))?);
     }
     Ok(all)

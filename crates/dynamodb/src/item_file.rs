@@ -3,7 +3,7 @@
 use items::{EncodedItem, KeySchema};
 use model::Key;
 
-use crate::json::Json;
+use crate::json::{Json, Place};
 use crate::{Error, attribute, key};
 
 /// A longer request may not fit into a server's limits.
@@ -13,6 +13,11 @@ const LONG_REQUEST_BYTES: usize = 8 << 20;
 pub fn write(item: &[u8], out: &mut Vec<u8>) {
     stint::give_way();
     items::json::write(item, out);
+}
+
+/// Parses a line of a file. It encodes the member `Item` at once, for [`read`] or [`parse`].
+pub fn line(text: &[u8]) -> Result<Json<'_>, Error> {
+    Json::parse_at(text, Place::Put)
 }
 
 /// Reads attributes. It does not check their size.

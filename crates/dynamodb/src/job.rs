@@ -9,15 +9,16 @@ mod line;
 mod period;
 #[cfg(test)]
 mod tests;
+mod tree_size;
 
-use items::{EncodedItem, KeySchema};
+use items::{EncodedItem, KeySchema, ValueRef, View};
 use model::job::{BucketEncryption, Job, JobId};
 use model::{Action, Condition, Key, Table, TableName, Write, limits};
 use serde_json::{Map, Value};
 
 use crate::backup::BackupArn;
 use crate::constraints::{Constraints, Member};
-use crate::json::Json;
+use crate::json::{Json, Place};
 use crate::table::CreateTable;
 use crate::{Error, Exception, Region, attribute, backup, index, key, member, table_name};
 
@@ -407,11 +408,11 @@ pub fn item(json: &str, table: &Table, is_wide: bool) -> Result<(Key, bytes::Byt
     } else {
         NARROW_TREE_BYTES
     };
-    if Json::memory(json.as_bytes()) > most {
+    if tree_size::exceeds(json.as_bytes(), most) {
         return Err(too_large());
     }
     let invalid = |_| "this is no valid item: a value lacks its type, or does not fit it";
-    let json = Json::parse(json.as_bytes()).map_err(invalid)?;
+    let json = Json::parse_at(json.as_bytes(), Place::Item).map_err(invalid)?;
     let item = attribute::parse_item(&json).map_err(invalid)?;
     let fits_as_plain_value =
         || table.settings.schema == KeySchema::plain() && is_plain_value(&json, &item);
@@ -442,15 +443,12 @@ pub fn item(json: &str, table: &Table, is_wide: bool) -> Result<(Key, bytes::Byt
 }
 
 /// Whether a put of gRPC could have written the item. Such a one may have a little over 400 KB.
-pub(crate) fn is_plain_value(json: &Json<'_>, item: &EncodedItem) -> bool {
+pub(crate) fn is_plain_value(_: &Json<'_>, item: &EncodedItem) -> bool {
+    let Some(View::B(value)) = item.get("value").map(ValueRef::view) else {
+        return false;
+    };
+    let expires = item.get("expires").filter(|it| it.kind() == items::Kind::N);
     item.size() <= limits::MAX_PLAIN_ITEM_BYTES
-        && plain_value_bytes(json).is_some_and(|it| it <= limits::MAX_VALUE_BYTES)
-}
-
-/// The length of the value, if the item has only what a put of gRPC writes.
-fn plain_value_bytes(item: &Json<'_>) -> Option<usize> {
-    let base64 = item.get("value")?.get("B")?.as_str().ok()?;
-    let expires = item.get("expires").and_then(|it| it.get("N"));
-    let is_plain = item.as_object().ok()?.len() == 2 + usize::from(expires.is_some());
-    is_plain.then(|| base64.trim_end_matches('=').len() * 3 / 4)
+        && value.len() <= limits::MAX_VALUE_BYTES
+        && item.iter().count() == 2 + usize::from(expires.is_some())
 }

@@ -1,12 +1,28 @@
 //! A request's JSON as a tree, and reading its members with DynamoDB's errors for wrong types.
 
 use std::borrow::Cow;
-use std::fmt;
 
-use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
-use serde::{Deserialize, Serialize, Serializer};
+use items::EncodedItem;
+use items::limits::MAX_ENCODED_ITEM_BYTES;
+use serde::de::value::{MapDeserializer, SeqDeserializer};
+use serde::de::{self, Deserializer, IntoDeserializer, MapAccess, Visitor};
+use serde::{Deserialize, Serialize, Serializer, ser};
+use serde_json::value::RawValue;
 
-use crate::{Error, Exception};
+use crate::attribute::Reader;
+use crate::{Error, OperationName};
+
+#[cfg(test)]
+mod differential;
+#[cfg(test)]
+mod old;
+#[cfg(test)]
+mod random;
+mod read;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use read::Place;
 
 /// The member of a request that holds a vector. Each of its elements `{"N": "1.5"}` becomes a
 /// [`Json::Float`] with the nearest f32, which needs no allocation. Invalid elements never do.
@@ -29,34 +45,48 @@ pub enum Json<'a> {
     Array(Vec<Json<'a>>),
     /// An object. If a name occurs more than once, the last one counts.
     Object(Vec<(Cow<'a, str>, Json<'a>)>),
+    /// An object that stands where its request has an item to write.
+    Item(Box<Item<'a>>),
+}
+
+/// An item that was encoded while it was read.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Item<'a> {
+    /// An error counts only once the operation asks for the item.
+    pub(crate) encoded: Result<EncodedItem, Error>,
+    /// The rest of the request, whose first `{` begins the item. A response can repeat it as it was sent.
+    sent: &'a [u8],
 }
 
 impl<'a> Json<'a> {
-    /// Parses a request. serde_json refuses more than 128 levels of nesting.
-    pub fn parse(body: &'a [u8]) -> Result<Self, Error> {
-        // One check of the whole text is much quicker than one for each short string.
-        let parsed = str::from_utf8(body)
-            .map_or_else(|_| serde_json::from_slice(body), serde_json::from_str);
-        let request = parsed.map_err(|error| unreadable(&error))?;
-        match request {
-            Self::Object(_) => Ok(request),
-            _ => Err(Error::malformed_json()),
-        }
+    /// Parses any object into a tree. serde_json refuses more than 128 levels of nesting.
+    pub fn parse(text: &'a [u8]) -> Result<Self, Error> {
+        Self::parse_at(text, Place::Request(None))
     }
 
-    /// At least the memory that the tree of a request needs, in bytes. A request of many tiny
-    /// values needs much more than its own length.
-    pub fn memory(body: &[u8]) -> usize {
-        let (mut values, mut rest) = (0, body);
-        while let Some(byte) = rest.split_off_first() {
-            match byte {
-                // Each value follows one of these.
-                b',' | b':' | b'[' => values += 1,
-                b'"' => rest = after_string(rest),
-                _ => {}
-            }
-        }
-        values * size_of::<(Cow<'_, str>, Self)>()
+    /// The same for an object that is at this place.
+    pub(crate) fn parse_at(text: &'a [u8], place: Place) -> Result<Self, Error> {
+        read::object(text, place, Reader::default(), &mut |_| Ok(()))
+    }
+
+    /// Parses a request for this operation, if that is known. Each item that it puts becomes a
+    /// [`Json::Item`], whose encoding is not longer than its text. An item that is far too large is
+    /// only checked.
+    ///
+    /// `reserve` gets the bytes of the tree's memory, in several steps if it is large. Its error
+    /// ends the parsing.
+    pub fn request(
+        body: &'a [u8],
+        operation: Option<OperationName>,
+        mut reserve: impl FnMut(usize) -> Result<(), Error>,
+    ) -> Result<Self, Error> {
+        let items = Reader::with_limit(MAX_ENCODED_ITEM_BYTES);
+        read::object(body, Place::Request(operation), items, &mut reserve)
+    }
+
+    /// A number without a sign and without a fraction.
+    pub(crate) fn unsigned(value: u64) -> Self {
+        i64::try_from(value).map_or(Self::Float(value as f64), Self::Integer)
     }
 
     /// The object's member, unless it is absent or `null`.
@@ -105,10 +135,7 @@ impl<'a> Json<'a> {
     pub fn as_array(&self) -> Result<&[Self], Error> {
         match self {
             Self::Array(elements) => Ok(elements),
-            Self::Object(_) => Err(Error::serialization(
-                "Start of structure or map found where not expected",
-            )),
-            _ => Err(Error::serialization("Unexpected field type")),
+            other => Err(other.not_an_array()),
         }
     }
 
@@ -116,14 +143,28 @@ impl<'a> Json<'a> {
     pub fn as_object(&self) -> Result<&[(Cow<'a, str>, Self)], Error> {
         match self {
             Self::Object(members) => Ok(members),
-            Self::Array(_) => Err(Error::serialization(
-                "Unrecognized collection type class java.util.Map",
-            )),
-            _ => Err(Error::serialization("Unexpected field type")),
+            other => Err(other.not_an_object()),
         }
     }
 
-    fn cannot_be(&self, type_name: &str) -> Error {
+    /// The error for this value in place of an array.
+    pub(crate) fn not_an_array(&self) -> Error {
+        Error::serialization(match self {
+            Self::Object(_) => "Start of structure or map found where not expected",
+            _ => "Unexpected field type",
+        })
+    }
+
+    /// The error for this value in place of an object.
+    pub(crate) fn not_an_object(&self) -> Error {
+        Error::serialization(match self {
+            Self::Array(_) => "Unrecognized collection type class java.util.Map",
+            _ => "Unexpected field type",
+        })
+    }
+
+    /// The error for this value in place of a scalar of this Java type.
+    pub(crate) fn cannot_be(&self, type_name: &str) -> Error {
         let found = match self {
             Self::Null => "NULL_VALUE",
             Self::Bool(true) => "TRUE_VALUE",
@@ -132,40 +173,11 @@ impl<'a> Json<'a> {
             Self::Float(_) => "DECIMAL_VALUE",
             Self::String(_) => "STRING_VALUE",
             Self::Array(_) => return Error::serialization("Unexpected token received from parser"),
-            Self::Object(_) => {
+            Self::Object(_) | Self::Item(_) => {
                 return Error::serialization("Start of structure or map found where not expected");
             }
         };
         Error::serialization(format!("{found} cannot be converted to {type_name}"))
-    }
-}
-
-/// The error for a body that can't be parsed.
-fn unreadable(error: &serde_json::Error) -> Error {
-    let reason = error.to_string();
-    // serde_json has no other way to tell this error from the others.
-    if reason.starts_with("recursion limit exceeded") {
-        return Error::too_deep();
-    }
-    // Both of its errors for half a surrogate pair have these words.
-    let advice = if reason.contains("hex escape") {
-        ". A string has a lone surrogate, such as half an emoji. Cut strings between characters"
-    } else {
-        ""
-    };
-    let message = format!("The body is not valid JSON: {reason}{advice}");
-    Error::new(Exception::MalformedJson, message)
-}
-
-/// What follows a string whose first quotation mark was read.
-fn after_string(mut rest: &[u8]) -> &[u8] {
-    loop {
-        rest = match rest {
-            [] | [b'\\'] => return &[],
-            [b'"', after @ ..] => return after,
-            [b'\\', _, after @ ..] => after,
-            _ => &rest[memchr::memchr2(b'"', b'\\', rest).unwrap_or(rest.len())..],
-        };
     }
 }
 
@@ -182,220 +194,54 @@ impl Serialize for Json<'_> {
             Self::Object(members) => {
                 serializer.collect_map(members.iter().map(|(name, value)| (name, value)))
             }
+            Self::Item(item) => item.serialize(serializer),
         }
     }
 }
 
-impl<'de> Deserialize<'de> for Json<'de> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Tree::Request)
+impl Serialize for Item<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let start = memchr::memchr(b'{', self.sent).unwrap_or(0);
+        let mut text = serde_json::Deserializer::from_slice(&self.sent[start..]);
+        let object = <&RawValue>::deserialize(&mut text).map_err(ser::Error::custom)?;
+        object.serialize(serializer)
     }
 }
 
-/// Reads the value at this place of a request.
-#[derive(Clone, Copy, PartialEq)]
-enum Tree {
-    Request,
-    Vector,
-    VectorElement,
-    Other,
-}
+/// Lets the reader of attribute values walk over a tree, as it does over a text.
+impl<'de> Deserializer<'de> for &'de Json<'_> {
+    type Error = de::value::Error;
 
-impl<'de> DeserializeSeed<'de> for Tree {
-    type Value = Json<'de>;
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Json<'de>, D::Error> {
-        deserializer.deserialize_any(self)
-    }
-}
-
-impl Tree {
-    fn float<'a>(self, value: f64) -> Json<'a> {
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Self::Error> {
         match self {
-            Self::VectorElement => Json::Null,
-            _ => Json::Float(value),
+            Json::Null => visitor.visit_unit(),
+            Json::Bool(value) => visitor.visit_bool(*value),
+            Json::Integer(value) => visitor.visit_i64(*value),
+            Json::Float(value) => visitor.visit_f64(*value),
+            Json::String(text) => visitor.visit_borrowed_str(text),
+            Json::Array(elements) => visitor.visit_seq(SeqDeserializer::new(elements.iter())),
+            Json::Object(members) => visitor.visit_map(walk(members)),
+            Json::Item(_) => Err(de::Error::custom("an item is no attribute value")),
         }
+    }
+
+    serde::forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit
+        unit_struct newtype_struct seq tuple tuple_struct map struct enum identifier ignored_any
     }
 }
 
-/// Gives way after some parts of an array or object. Reading the clock takes as long as a part.
-fn give_way_after(parts: usize) {
-    if parts % 32 == 2 {
-        stint::give_way();
+impl<'de> IntoDeserializer<'de> for &'de Json<'_> {
+    type Deserializer = Self;
+
+    fn into_deserializer(self) -> Self {
+        self
     }
 }
 
-/// See [`SEARCH_VECTOR`].
-fn vector_element<'de, A: MapAccess<'de>>(mut map: A) -> Result<Json<'de>, A::Error> {
-    let (mut number, mut has_others) = (None, false);
-    while let Some(Name(name)) = map.next_key()? {
-        match map.next_value_seed(Tree::Other)? {
-            Json::String(text) if name == "N" => number = text.parse::<f32>().ok(),
-            Json::Null => {}
-            _ => has_others = true,
-        }
-    }
-    let number = number.filter(|number| number.is_finite() && !has_others);
-    Ok(number.map_or(Json::Null, |number| Json::Float(number.into())))
-}
-
-impl<'de> Visitor<'de> for Tree {
-    type Value = Json<'de>;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("JSON")
-    }
-
-    fn visit_unit<E>(self) -> Result<Json<'de>, E> {
-        Ok(Json::Null)
-    }
-
-    fn visit_bool<E>(self, value: bool) -> Result<Json<'de>, E> {
-        Ok(Json::Bool(value))
-    }
-
-    fn visit_i64<E>(self, value: i64) -> Result<Json<'de>, E> {
-        Ok(Json::Integer(value))
-    }
-
-    fn visit_u64<E>(self, value: u64) -> Result<Json<'de>, E> {
-        Ok(i64::try_from(value).map_or(self.float(value as f64), Json::Integer))
-    }
-
-    fn visit_f64<E>(self, value: f64) -> Result<Json<'de>, E> {
-        Ok(self.float(value))
-    }
-
-    fn visit_borrowed_str<E>(self, text: &'de str) -> Result<Json<'de>, E> {
-        Ok(Json::String(Cow::Borrowed(text)))
-    }
-
-    fn visit_str<E>(self, text: &str) -> Result<Json<'de>, E> {
-        Ok(Json::String(Cow::Owned(text.to_owned())))
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut sequence: A) -> Result<Json<'de>, A::Error> {
-        let mut elements = Vec::new();
-        let inner = match self {
-            Self::Vector => Self::VectorElement,
-            _ => Self::Other,
-        };
-        while let Some(element) = sequence.next_element_seed(inner)? {
-            elements.push(element);
-            give_way_after(elements.len());
-        }
-        elements.shrink_to_fit();
-        Ok(Json::Array(elements))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Json<'de>, A::Error> {
-        if self == Self::VectorElement {
-            return vector_element(map);
-        }
-        let mut members = Vec::new();
-        while let Some(Name(name)) = map.next_key()? {
-            let value = map.next_value_seed(match self {
-                Self::Request if name == SEARCH_VECTOR => Self::Vector,
-                _ => Self::Other,
-            })?;
-            if members.is_empty() {
-                // Most objects are attribute values, which have one member.
-                members = Vec::with_capacity(1);
-            }
-            members.push((name, value));
-            give_way_after(members.len());
-        }
-        Ok(Json::Object(members))
-    }
-}
-
-/// The name of a member, borrowed where possible. (`Cow` alone always copies.)
-struct Name<'a>(Cow<'a, str>);
-
-impl<'de> Deserialize<'de> for Name<'de> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        match deserializer.deserialize_str(Tree::Other)? {
-            Json::String(name) => Ok(Self(name)),
-            _ => Err(serde::de::Error::custom("a name is not a string")),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn allocated(json: &Json<'_>) -> usize {
-        match json {
-            Json::Array(elements) => {
-                let inner = elements.iter().map(allocated).sum::<usize>();
-                elements.capacity() * size_of::<Json<'_>>() + inner
-            }
-            Json::Object(members) => {
-                let inner = members.iter().map(|(_, value)| allocated(value));
-                members.capacity() * size_of::<(Cow<'_, str>, Json<'_>)>() + inner.sum::<usize>()
-            }
-            _ => 0,
-        }
-    }
-
-    #[test]
-    fn the_memory_of_tiny_values_is_not_underestimated() {
-        for value in [
-            "1",
-            "[]",
-            "{}",
-            "[1]",
-            r#"{"S":""}"#,
-            r#"{"L":[]}"#,
-            r#"{"L":[{}]}"#,
-        ] {
-            let body = format!(r#"{{"a":[{}]}}"#, [value; 1000].join(","));
-            let needed = allocated(&Json::parse(body.as_bytes()).unwrap());
-            assert!(Json::memory(body.as_bytes()) >= needed, "{value}");
-        }
-    }
-
-    #[test]
-    fn a_body_that_is_refused_gets_a_reason() {
-        let deep = format!("{}1{}", r#"{"a":"#.repeat(200), "}".repeat(200));
-        let too_deep = Error::too_deep();
-        assert_eq!(Json::parse(deep.as_bytes()), Err(too_deep));
-        let error = Json::parse(b"{").unwrap_err();
-        assert_eq!(error.exception, Exception::MalformedJson);
-        assert!(error.message.contains("line 1"), "{error}");
-    }
-
-    #[test]
-    fn a_lone_surrogate_is_named() {
-        for text in [r"\ud83c", r"\udf89", r"\ud83c\n", r"\ud83c\ud83c"] {
-            let error = Json::parse(format!(r#"{{"a":"{text}"}}"#).as_bytes()).unwrap_err();
-            assert!(error.message.contains("lone surrogate"), "{error}");
-        }
-    }
-
-    #[test]
-    fn only_the_vector_of_a_search_becomes_floats() {
-        let body = br#"{"SearchVector":[{"N":"1"}],"a":{"SearchVector":[{"N":"1"}]}}"#;
-        let tree = serde_json::to_string(&Json::parse(body).unwrap()).unwrap();
-        assert_eq!(
-            tree,
-            r#"{"SearchVector":[1.0],"a":{"SearchVector":[{"N":"1"}]}}"#
-        );
-    }
-
-    #[test]
-    fn text_is_not_taken_for_values() {
-        let text = Json::memory(br#"{"a":"1,2,3 [\",:,\\","b":1}"#);
-        assert_eq!(text, Json::memory(br#"{"a":"","b":1}"#));
-        for cut in [r#"{"a":""#, r#"{"a":"1,"#, r#"{"a":"1,\"#, r#"{"a":"\","#] {
-            assert_eq!(Json::memory(cut.as_bytes()), Json::memory(b":"), "{cut}");
-        }
-    }
-
-    #[test]
-    fn the_item_with_the_most_values_fits_into_a_quarter_of_the_default_memory() {
-        let item = vec![r#"{"S":""}"#; items::limits::MAX_ITEM_BYTES].join(",");
-        assert!(Json::memory(item.as_bytes()) + 2 * item.len() < 64 << 20);
-    }
+/// The members of an object, for serde.
+pub(crate) fn walk<'de>(
+    members: &'de [(Cow<'de, str>, Json<'de>)],
+) -> impl MapAccess<'de, Error = de::value::Error> {
+    MapDeserializer::new(members.iter().map(|(name, value)| (&**name, value)))
 }

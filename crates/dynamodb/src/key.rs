@@ -59,17 +59,20 @@ fn read(
     schema: &KeySchema,
     mismatch: impl Fn(&KeyAttribute, Option<Kind>) -> Error,
 ) -> Result<Key, Error> {
-    refuse_empty(item, schema)?;
-    let read = |attribute: &KeyAttribute| {
-        let value = item.get(&attribute.name);
+    let partition = find(item, &schema.partition)?;
+    let sort = schema.sort.as_ref().map_or(Ok(None), |it| find(item, it))?;
+    let copy = |attribute: &KeyAttribute, value: Option<ValueRef<'_>>| {
         let matching = value.filter(|value| value.kind() == attribute.kind);
         let bytes = matching.and_then(ValueRef::key_bytes);
         let bytes = bytes.ok_or_else(|| mismatch(attribute, value.map(ValueRef::kind)))?;
         Ok(Bytes::copy_from_slice(bytes))
     };
     let key = Key {
-        partition: read(&schema.partition)?,
-        sort: schema.sort.as_ref().map_or(Ok(Bytes::new()), read)?,
+        partition: copy(&schema.partition, partition)?,
+        sort: match &schema.sort {
+            Some(attribute) => copy(attribute, sort)?,
+            None => Bytes::new(),
+        },
     };
     check_lengths(&key.partition, &key.sort)?;
     Ok(key)
@@ -91,14 +94,20 @@ pub(crate) fn check_lengths(partition: &[u8], sort: &[u8]) -> Result<(), Error> 
 
 /// Strings and binary values can be empty in other attributes, but not in keys.
 pub(crate) fn refuse_empty(item: &EncodedItem, schema: &KeySchema) -> Result<(), Error> {
-    for KeyAttribute { name, .. } in schema.attributes() {
-        if let Some(value) = item.get(name)
-            && value.key_bytes().is_some_and(<[u8]>::is_empty)
-        {
-            return Err(empty(name, value.kind()));
-        }
+    for attribute in schema.attributes() {
+        find(item, attribute)?;
     }
     Ok(())
+}
+
+/// The value of a key attribute, of any type. It fails if that is empty.
+fn find<'i>(item: &'i EncodedItem, key: &KeyAttribute) -> Result<Option<ValueRef<'i>>, Error> {
+    match item.get(&key.name) {
+        Some(value) if value.key_bytes().is_some_and(<[u8]>::is_empty) => {
+            Err(empty(&key.name, value.kind()))
+        }
+        found => Ok(found),
+    }
 }
 
 /// The error for an empty value of a key attribute.

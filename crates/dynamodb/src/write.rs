@@ -121,9 +121,7 @@ impl WriteItem {
         let item = member::required(request, if is_put { "Item" } else { "Key" })?;
         let item = attribute::parse_item(item)?;
         if is_put && item.size() > limits::MAX_ITEM_BYTES {
-            return Err(Error::validation(
-                "Item size has exceeded the maximum allowed size",
-            ));
+            return Err(attribute::too_large());
         }
         Ok(Self {
             table,

@@ -25,11 +25,13 @@ use serde::{Deserialize, Serialize};
 use crate::limits::{MAX_DEPTH, MAX_ITEM_BYTES};
 use crate::{Attributes, Kind, Number, Value};
 
+mod builder;
 pub(crate) mod cursor;
 pub(crate) mod layout;
 #[cfg(test)]
 mod tests;
 
+pub use builder::{Builder, Duplicate, Open};
 use cursor::{Cursor, Place};
 use layout::{read_bytes, read_header, read_text, write_bytes, write_value};
 

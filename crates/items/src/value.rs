@@ -119,8 +119,21 @@ impl Kind {
     }
 
     /// The type with this name.
+    #[inline]
     pub fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|kind| kind.name() == name)
+        Some(match name {
+            "S" => Self::S,
+            "N" => Self::N,
+            "B" => Self::B,
+            "SS" => Self::SS,
+            "NS" => Self::NS,
+            "BS" => Self::BS,
+            "BOOL" => Self::Bool,
+            "NULL" => Self::Null,
+            "L" => Self::L,
+            "M" => Self::M,
+            _ => return None,
+        })
     }
 
     /// The type with this number.

@@ -238,7 +238,11 @@ fn an_item_is_encoded_like_its_tree() {
     ] {
         let text = format!("{{{members}}}");
         let json = Json::parse(text.as_bytes()).unwrap();
-        let tree = parse_attributes(&json, 1).map(|it| EncodedItem::encode(&it));
+        let value = Json::Object(vec![("M".into(), json.clone())]);
+        let tree = parse(&value).map(|it| match it {
+            Value::M(attributes) => EncodedItem::encode(&attributes),
+            other => panic!("{other:?}"),
+        });
         assert_eq!(parse_item(&json), tree, "{text}");
     }
 }

@@ -8,7 +8,8 @@ use crate::key::tests::{hash, hash_range, item};
 /// Parses the request and passes it on.
 fn with<T>(request: &Value, test: impl FnOnce(&Json<'_>) -> T) -> T {
     let request = request.to_string();
-    test(&Json::parse(request.as_bytes()).unwrap())
+    let operation = Some(crate::OperationName::BatchWriteItem);
+    test(&Json::request(request.as_bytes(), operation, |_| Ok(())).unwrap())
 }
 
 fn get_error(request: &Value) -> Error {

@@ -7,7 +7,6 @@ use items::{Attributes, EncodedItem, UpdateError, Value};
 
 use super::parser::{Parser, is_keyword, unescape, unexpected_term};
 use super::token::Token;
-use crate::json::Json;
 use crate::{Error, attribute};
 
 impl Parser<'_> {
@@ -79,7 +78,7 @@ impl Parser<'_> {
     }
 
     fn number(&mut self, text: &str) -> Value {
-        let number = attribute::parse_number(&Json::String(text.into()));
+        let number = attribute::number(text);
         self.check(number).map_or(Value::Null, Value::N)
     }
 

@@ -8,7 +8,8 @@ use crate::key::tests::{hash, hash_range, item};
 
 fn write(request: &Value) -> Result<TransactWriteItems, Error> {
     let request = request.to_string();
-    TransactWriteItems::parse(&Json::parse(request.as_bytes()).unwrap())
+    let operation = Some(crate::OperationName::TransactWriteItems);
+    TransactWriteItems::parse(&Json::request(request.as_bytes(), operation, |_| Ok(())).unwrap())
 }
 
 fn get(request: &Value) -> Result<TransactGetItems, Error> {

@@ -27,7 +27,8 @@ const OPERATIONS: [(Parse, &str); 3] = [
 ];
 
 fn parse(parse: Parse, request: &str) -> Result<WriteItem, Error> {
-    parse(&Json::parse(request.as_bytes()).unwrap())
+    let operation = Some(crate::OperationName::PutItem);
+    parse(&Json::request(request.as_bytes(), operation, |_| Ok(())).unwrap())
 }
 
 /// The operation with these members besides the required ones.

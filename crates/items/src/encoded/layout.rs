@@ -6,6 +6,7 @@ use crate::{Kind, Value};
 const LONG: usize = 15;
 
 /// Writes a number of bytes in groups of 7 bits, the lowest first.
+#[inline]
 fn write_length(out: &mut Vec<u8>, mut length: usize) {
     while length >= 0x80 {
         out.push(length as u8 | 0x80);
@@ -42,6 +43,7 @@ pub(crate) fn value_length(body: usize) -> usize {
 }
 
 /// Writes a name or a member of a set.
+#[inline]
 pub(crate) fn write_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     write_length(out, bytes.len());
     out.extend_from_slice(bytes);
@@ -58,6 +60,7 @@ pub(crate) fn read_text<'a>(input: &mut &'a [u8]) -> Option<&'a str> {
 }
 
 /// Writes what stands before a value's body.
+#[inline]
 pub(crate) fn write_header(out: &mut Vec<u8>, kind: Kind, length: usize) {
     out.push((kind as u8) << 4 | length.min(LONG) as u8);
     if length >= LONG {
@@ -94,6 +97,7 @@ pub(crate) fn write_member(out: &mut Vec<u8>, name: &str, value: &Value) {
 }
 
 /// Writes an S, N or B.
+#[inline]
 pub(crate) fn write_scalar(out: &mut Vec<u8>, kind: Kind, bytes: &[u8]) {
     write_header(out, kind, bytes.len());
     out.extend_from_slice(bytes);

@@ -131,12 +131,13 @@ impl Service {
     }
 
     /// Executes a request and returns the body of the response. `sent` is the body before it was
-    /// unpacked, which the signature covers.
+    /// unpacked, which the signature covers. `reserve` is for [`Json::request`].
     async fn execute(
         &self,
         peer: &Arc<Connection>,
         head: &http::request::Parts,
         (sent, body): (&[u8], &[u8]),
+        reserve: impl FnMut(usize) -> Result<(), Error>,
         deadline: Instant,
         exchange: &mut Exchange,
     ) -> Result<Vec<u8>, Error> {
@@ -144,8 +145,9 @@ impl Service {
         if body.is_empty() {
             self.signer(peer, head, sent)?;
         }
-        let request = Json::parse(body)?;
-        let operation = operation_of(head)?;
+        let operation = operation_of(head);
+        let request = Json::request(body, operation.as_ref().ok().copied(), reserve)?;
+        let operation = operation?;
         let grant = self.signer(peer, head, sent)?;
         let options = &self.database.options;
         let visit = Visit::new(options, grant, peer.peer(), Operation::Dynamodb(operation))

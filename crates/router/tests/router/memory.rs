@@ -8,10 +8,12 @@ use h2::SendStream;
 use h2::client::{ResponseFuture, SendRequest};
 use http::Request;
 use prost::Message;
+use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tonic::Code;
 
+use crate::rights::{send, start_with};
 use crate::support::cluster::{Client, Cluster};
 use crate::support::{eventually, reason};
 
@@ -158,6 +160,20 @@ async fn answers_that_are_not_fetched_take_a_bounded_part_and_give_it_back() {
         other.get(get("large")).await.is_ok()
     })
     .await;
+}
+
+#[tokio::test]
+async fn tiny_values_are_limited_in_a_tree_but_not_in_an_item_that_is_put() {
+    let (_cluster, router) = start_with(|it| it.request_memory = 4 * MIB).await;
+    let list = json!({"L": vec![json!({"NULL": true}); 10_000]});
+    let item = json!({"key": {"B": "YQ=="}, "list": list});
+    let mut put = json!({"TableName": "existing", "Item": item});
+    assert_eq!(send(&router, "admin", "PutItem", &put).await, json!({}));
+
+    put["Unknown"] = list;
+    let refusal = send(&router, "admin", "PutItem", &put).await.to_string();
+    assert!(refusal.contains("ValidationException"), "{refusal}");
+    assert!(refusal.contains("more values than the memory"), "{refusal}");
 }
 
 /// Writes frames itself, so that each cancellation arrives together with its call.

@@ -21,7 +21,6 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::dynamodb::json::Json;
 use ::dynamodb::sts::{Action, Code, Fault};
 use ::dynamodb::{Error, Exception};
 use api::Reason;
@@ -406,21 +405,14 @@ async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>)
         Ok((sent, unpacked)) => {
             let body: &[u8] = unpacked.as_ref().unwrap_or(&sent);
             let request = std::pin::pin!(async {
-                let tree = Json::memory(body);
                 let packed = unpacked.as_ref().map_or(0, |_| sent.len());
-                if tree + 2 * body.len() + packed > service.database.memory.share() {
-                    // It would never fit, so the client must not repeat it.
-                    Err(Error::validation(TOO_MANY_VALUES))
-                } else if held.grow(tree) {
-                    let _inside = service.enter().await;
-                    let deadline = Instant::now() + TIMEOUT;
-                    let bodies = (&sent[..], body);
-                    service
-                        .execute(peer, &parts, bodies, deadline, &mut exchange)
-                        .await
-                } else {
-                    Err(overloaded(NO_MEMORY))
-                }
+                let reserve = tree_memory(service, &held, 2 * body.len() + packed);
+                let _inside = service.enter().await;
+                let deadline = Instant::now() + TIMEOUT;
+                let bodies = (&sent[..], body);
+                service
+                    .execute(peer, &parts, bodies, reserve, deadline, &mut exchange)
+                    .await
             });
             service.database.decoding(body.len(), request).await
         }
@@ -588,6 +580,27 @@ async fn control(
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     headers.extend(page.map(|it| (ACCESS_CONTROL_ALLOW_ORIGIN, it.clone())));
     response
+}
+
+/// Reserves the memory for the tree of a request's JSON, step by step. The request has
+/// `other_bytes` for its body and its encoded items.
+fn tree_memory(
+    service: &Service,
+    held: &Held,
+    other_bytes: usize,
+) -> impl FnMut(usize) -> Result<(), Error> {
+    let mut needed = other_bytes;
+    move |bytes| {
+        needed += bytes;
+        if needed > service.database.memory.share() {
+            // It would never fit, so the client must not repeat it.
+            Err(Error::validation(TOO_MANY_VALUES))
+        } else if held.grow(bytes) {
+            Ok(())
+        } else {
+            Err(overloaded(NO_MEMORY))
+        }
+    }
 }
 
 /// Refuses a request with an error that all SDKs repeat.

@@ -39,7 +39,8 @@ pub(super) async fn dynamodb(
     }
     let operation = OperationName::from_name(&request.operation);
     let operation = operation.map_err(|error| ours(error.into(), Right::Read))?;
-    let json = Json::parse(&request.body).map_err(|error| ours(error.into(), operation.right()))?;
+    let json = Json::request(&request.body, Some(operation), |_| Ok(()));
+    let json = json.map_err(|error| ours(error.into(), operation.right()))?;
     accepted.visit.operation = Operation::Dynamodb(operation);
     let context = Context::tunnelled(operation, accepted.call());
     let body = service.run(&json, &context).await;
