@@ -589,7 +589,7 @@ fn tree_memory(
     held: &Held,
     other_bytes: usize,
 ) -> impl FnMut(usize) -> Result<(), Error> {
-    let mut needed = other_bytes;
+    let mut needed = CALL_BYTES + other_bytes;
     move |bytes| {
         needed += bytes;
         if needed > service.database.memory.share() {
