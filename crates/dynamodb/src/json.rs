@@ -1,4 +1,6 @@
 //! A request's JSON as a tree, and reading its members with DynamoDB's errors for wrong types.
+//!
+//! The items that a request puts are no trees: they are [encoded](Item) while they are read.
 
 use std::borrow::Cow;
 
@@ -12,10 +14,6 @@ use serde_json::value::RawValue;
 use crate::attribute::Reader;
 use crate::{Error, OperationName};
 
-#[cfg(test)]
-mod differential;
-#[cfg(test)]
-mod old;
 #[cfg(test)]
 mod random;
 mod read;

@@ -50,15 +50,6 @@ pub struct Encoded(Bytes);
 #[serde(transparent)]
 pub struct EncodedItem(Bytes);
 
-/// The value of an attribute, for [`EncodedItem::of_fields`].
-#[derive(Debug)]
-pub enum Field<'a> {
-    /// A string that needs no copy of its own.
-    Text(&'a str),
-    /// Any value.
-    Value(Value),
-}
-
 /// A borrowed value in its canonical encoding.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct ValueRef<'a>(&'a [u8]);
@@ -122,31 +113,6 @@ impl EncodedItem {
         for (name, value) in attributes {
             layout::write_member(&mut out, name, value);
             size += name.len() + value.size();
-        }
-        Self::finish(out, size)
-    }
-
-    /// An item of these attributes, in any order. If a name occurs more than once, the last one
-    /// counts.
-    pub fn of_fields(mut fields: Vec<(&str, Field<'_>)>) -> Self {
-        /// The bytes for the lengths of a name and a value, unless they are very long.
-        const LENGTHS: usize = 4;
-
-        fields.reverse();
-        fields.sort_by_key(|(name, _)| *name);
-        fields.dedup_by_key(|(name, _)| *name);
-        let sizes = fields.iter().map(|(name, field)| match field {
-            Field::Text(text) => name.len() + text.len(),
-            Field::Value(value) => name.len() + value.size(),
-        });
-        let size: usize = sizes.sum();
-        let mut out = Self::start(size + LENGTHS * fields.len());
-        for (name, field) in &fields {
-            write_bytes(&mut out, name.as_bytes());
-            match field {
-                Field::Text(text) => layout::write_scalar(&mut out, Kind::S, text.as_bytes()),
-                Field::Value(value) => write_value(&mut out, value),
-            }
         }
         Self::finish(out, size)
     }

@@ -24,7 +24,7 @@ pub mod projection;
 pub mod value;
 pub mod vector;
 
-pub use encoded::{Encoded, EncodedItem, Field, Malformed, ValueRef, View};
+pub use encoded::{Encoded, EncodedItem, Malformed, ValueRef, View};
 pub use key::{KeyAttribute, KeySchema};
 pub use number::{InvalidNumber, Number};
 pub use program::{InvalidProgram, Op, Path, Program, Step, UpdateError};

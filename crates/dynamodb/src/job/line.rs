@@ -2,7 +2,8 @@
 
 use std::io::Write as _;
 
-use items::{EncodedItem, Field, Value};
+use items::EncodedItem;
+use items::encoded::Builder;
 
 use super::ion::{self, separated};
 use crate::item_file;
@@ -55,14 +56,15 @@ impl ItemChange {
     }
 
     fn members(&self, more: &[(&str, &str)]) -> impl Iterator<Item = (&'static str, EncodedItem)> {
-        let mut metadata: Vec<_> = more
-            .iter()
-            .map(|(name, text)| (*name, Field::Text(text)))
-            .collect();
-        let micros = Value::N(self.millis.saturating_mul(1000).into());
-        metadata.push(("WriteTimestampMicros", Field::Value(micros)));
+        let mut metadata = Builder::default();
+        for (name, text) in more {
+            metadata.name(name);
+            metadata.text(text);
+        }
+        metadata.name("WriteTimestampMicros");
+        metadata.number(&self.millis.saturating_mul(1000).into());
         let members = [
-            ("Metadata", Some(EncodedItem::of_fields(metadata))),
+            ("Metadata", metadata.finish_item()),
             ("Keys", Some(self.keys.clone())),
             ("OldImage", self.old.clone()),
             ("NewImage", self.new.clone()),
@@ -79,7 +81,7 @@ mod tests {
 
     #[test]
     fn a_line_omits_the_image_that_its_item_lacks() {
-        let item = EncodedItem::of_fields(vec![("id", Field::Text("a"))]);
+        let item = crate::key::tests::item(r#"{"id":{"S":"a"}}"#);
         let insert = ItemChange {
             keys: item.clone(),
             millis: 17,

@@ -220,23 +220,13 @@ fn assert_same(tree: &Json<'_>, request: &Json<'_>) {
     }
 }
 
-pub(super) fn seeded() -> Config {
-    Config {
-        cases: 1000,
-        rng_seed: RngSeed::Fixed(1),
-        ..Config::default()
-    }
-}
-
-pub(super) fn dice() -> impl Strategy<Value = Vec<u8>> {
-    proptest::collection::vec(any::<u8>(), 400)
-}
-
 proptest! {
-    #![proptest_config(seeded())]
+    #![proptest_config(Config { cases: 1000, rng_seed: RngSeed::Fixed(1), ..Config::default() })]
 
     #[test]
-    fn text_and_tree_give_the_same_canonical_item_or_the_same_error(dice in dice()) {
+    fn text_and_tree_give_the_same_canonical_item_or_the_same_error(
+        dice in proptest::collection::vec(any::<u8>(), 400),
+    ) {
         let (operation, body) = random::request(&dice);
         let request = Json::request(&body, Some(operation), |_| Ok(()));
         match (Json::parse(&body), request) {

@@ -63,6 +63,7 @@ impl Member {
         self.start as usize..self.end as usize
     }
 
+    #[inline]
     fn key(self, out: &[u8]) -> &[u8] {
         read_bytes(&mut &out[self.range()]).unwrap_or_default()
     }
