@@ -109,12 +109,13 @@ impl<'a> TableRef<'a> {
     }
 
     pub(crate) fn check(&self, found: &TableEntry) -> Result<(), Error> {
-        if found.value.is_index() {
+        // Each operation comes here, and this rules out most names much sooner.
+        if may_be_hidden(found.value.name.as_str()) && found.value.is_hidden() {
+            if !found.value.is_index() {
+                return Err(not_found(&found.value.name));
+            }
             let message = format!("{} holds an index: read it through its table", self.name);
             return Err(Error::invalid("table", message));
-        }
-        if found.value.is_hidden() {
-            return Err(not_found(&found.value.name));
         }
         self.judged.check(self.name, found.value.id)?;
         if found.value.settings.schema == *self.schema {
