@@ -3,8 +3,6 @@
 //! All regions see the same tables. But some libraries accept only ARNs with one of AWS's, such as the
 //! Kinesis adapter for streams. So a response names the region that its request was signed for.
 
-use http::HeaderMap;
-
 /// The longest name that is taken for a region, in bytes.
 const MAX_BYTES: usize = 64;
 
@@ -29,11 +27,10 @@ impl<'a> Region<'a> {
         }
     }
 
-    /// The region in a request's credential, `KEY/DAY/REGION/dynamodb/aws4_request`. `query` is what
-    /// follows the `?`. The signature is not checked.
-    pub fn of_request(headers: &'a HeaderMap, query: &'a str) -> Self {
-        let header = headers.get(http::header::AUTHORIZATION);
-        let name = match header.and_then(|header| header.to_str().ok()) {
+    /// The region in a request's credential, `KEY/DAY/REGION/dynamodb/aws4_request`. That is in the
+    /// header `Authorization`, or else in what follows the `?`. The signature is not checked.
+    pub fn of_request(authorization: Option<&'a str>, query: &'a str) -> Self {
+        let name = match authorization {
             Some(header) => in_credential(header, "/dynamodb/aws4_request", "/"),
             None => in_credential(query, "%2Fdynamodb%2Faws4_request", "%2F"),
         };
@@ -73,12 +70,10 @@ mod tests {
             ("k/20260101//dynamodb/aws4_request", "local"),
             ("", "local"),
         ] {
-            let mut headers = HeaderMap::new();
             let query = format!("X-Amz-Credential={}", credential.replace('/', "%2F"));
-            assert_eq!(Region::of_request(&headers, &query).name(), region);
+            assert_eq!(Region::of_request(None, &query).name(), region);
             let header = format!("AWS4-HMAC-SHA256 Credential={credential}, Signature=0");
-            headers.insert("authorization", header.parse().unwrap());
-            assert_eq!(Region::of_request(&headers, "").name(), region);
+            assert_eq!(Region::of_request(Some(&header), "").name(), region);
         }
     }
 }

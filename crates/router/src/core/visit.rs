@@ -17,7 +17,7 @@ use crate::core::access::audit::{AuditLog, Entry, Outcome, cut};
 use crate::core::access::clearance::{Clearance, Judged};
 use crate::core::access::keyring::Grant;
 use crate::core::access::limits::{Bucket, Use};
-use crate::core::activity::slow::Trace;
+use crate::core::activity::slow::{HttpRequestId, Trace};
 use crate::core::options::Options;
 use crate::core::responses::{Failed, FailedSteps};
 
@@ -122,6 +122,17 @@ impl Visit {
         peer: Option<SocketAddr>,
         operation: Operation,
     ) -> Self {
+        Self::since(Instant::now(), options, grant, peer, operation)
+    }
+
+    /// For a request that was parsed before its visit began.
+    pub(crate) fn since(
+        arrived: Instant,
+        options: &Options,
+        grant: Option<Arc<Grant>>,
+        peer: Option<SocketAddr>,
+        operation: Operation,
+    ) -> Self {
         let audit = options.access.audit_log.as_ref().map(|log| Audit {
             log: Arc::clone(log),
             clock: Arc::clone(&options.environment.clock),
@@ -137,7 +148,7 @@ impl Visit {
         };
         Self {
             policies: has_policies.then(|| Box::new(policies())),
-            trace: options.slow_log.as_ref().map(Trace::new),
+            trace: options.slow_log.as_ref().map(|it| Trace::new(it, arrived)),
             grant,
             operation,
             reads: Mutex::default(),
@@ -161,26 +172,18 @@ impl Visit {
         }
     }
 
-    /// For a request of HTTP/1. It leaves its queue if the input of this connection ends.
-    pub(crate) fn on(mut self, connection: &Arc<Connection>, is_retry: bool) -> Self {
+    /// For a request of HTTP/1, whose response has this id. It leaves its queue if the input of the
+    /// connection ends.
+    pub(crate) fn attach(
+        &mut self,
+        connection: &Arc<Connection>,
+        id: &HttpRequestId,
+        is_retry: bool,
+    ) {
         self.applicant = Applicant::on(Arc::clone(connection), is_retry);
-        self
-    }
-
-    /// For a request that was parsed before its visit began.
-    pub(crate) fn since(mut self, arrived: Instant) -> Self {
         if let Some(trace) = &mut self.trace {
-            trace.arrived = arrived;
+            trace.request_id = Some(*id);
         }
-        self
-    }
-
-    /// For a request whose response has this id.
-    pub(crate) fn with_id(mut self, id: &[u8]) -> Self {
-        if let Some(trace) = &mut self.trace {
-            trace.request_id = Some(String::from_utf8_lossy(id).into_owned());
-        }
-        self
     }
 
     /// For a call that assumes a role.

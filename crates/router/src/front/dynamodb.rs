@@ -16,11 +16,13 @@ pub(crate) mod controls;
 pub(crate) mod error;
 mod executor;
 pub(crate) mod grpc_port;
+mod head;
 mod idle;
 mod item;
 mod job;
 mod lambda;
 mod other_services;
+mod request_id;
 mod retries;
 pub(crate) mod server;
 mod steps;
@@ -41,6 +43,7 @@ use tokio::time::Instant;
 
 use crate::core::access::audit::Outcome;
 use crate::core::access::keyring::Grant;
+use crate::core::activity::slow::HttpRequestId;
 use crate::core::database::Database;
 use crate::core::database::call::{Call, Caller};
 use crate::core::responses::Failed;
@@ -50,6 +53,7 @@ use crate::work::triggers::Triggers;
 use controls::Controls;
 use controls::traffic::{Attempt, Ending};
 use error::Failure;
+use head::{Head, Headers};
 use retries::Retries;
 
 /// See the [module](self).
@@ -70,7 +74,7 @@ pub(crate) struct Context<'a> {
     operation: OperationName,
     call: Call<'a>,
     /// The headers and the unpacked body. `None`: the request came through gRPC.
-    http: Option<(&'a http::HeaderMap, &'a [u8])>,
+    http: Option<(&'a Headers<'a>, &'a [u8])>,
     is_encrypted: bool,
     /// The region that the request was signed for.
     region: Region<'a>,
@@ -98,7 +102,7 @@ impl<'a> Context<'a> {
 /// One request of HTTP/1, while it is executed.
 struct Exchange {
     /// For the header `x-amzn-requestid`.
-    id: server::RequestId,
+    id: HttpRequestId,
     ending: Ending,
     /// `None` after a success, and after an error that came before the operation began.
     failed: Option<Failed>,
@@ -135,10 +139,10 @@ impl Service {
     async fn execute(
         &self,
         peer: &Arc<Connection>,
-        head: &http::request::Parts,
+        head: &Head<'_>,
         (sent, body): (&[u8], &[u8]),
         reserve: impl FnMut(usize) -> Result<(), Error>,
-        deadline: Instant,
+        arrived: Instant,
         exchange: &mut Exchange,
     ) -> Result<Vec<u8>, Error> {
         // DynamoDB reports bad JSON before a bad signature, but not a missing body.
@@ -150,12 +154,11 @@ impl Service {
         let operation = operation?;
         let grant = self.signer(peer, head, sent)?;
         let options = &self.database.options;
-        let visit = Visit::new(options, grant, peer.peer(), Operation::Dynamodb(operation))
-            .on(peer, retries::is_retry(&head.headers))
-            .since(deadline - server::TIMEOUT)
-            .with_id(&exchange.id)
-            .secure(peer.is_encrypted());
-        let region = Region::of_request(&head.headers, head.uri.query().unwrap_or_default());
+        let asked = Operation::Dynamodb(operation);
+        let mut visit =
+            Visit::since(arrived, options, grant, peer.peer(), asked).secure(peer.is_encrypted());
+        visit.attach(peer, &exchange.id, retries::is_retry(&head.headers));
+        let region = Region::of_request(head.headers.authorization.text(), head.query());
         let controls = self.controls.as_ref();
         let attempt =
             controls.map(|it| it.attempt(&self.database, operation, (&request, body), region));
@@ -163,7 +166,7 @@ impl Service {
             operation,
             call: Call {
                 caller: Caller::Client(&visit),
-                deadline,
+                deadline: arrived + server::TIMEOUT,
                 waits_for_leader: true,
                 is_free: false,
             },
@@ -196,25 +199,25 @@ impl Service {
     fn signer(
         &self,
         peer: &Connection,
-        head: &http::request::Parts,
+        head: &Head<'_>,
         body: &[u8],
     ) -> Result<Option<Arc<Grant>>, Error> {
         let Some(keyring) = &self.database.options.access.keyring else {
             let controls = self.controls.as_ref();
-            return controls.map_or(Ok(None), |it| it.role(&head.headers));
+            return controls.map_or(Ok(None), |it| it.role(head.headers.authorization.text()));
         };
         let known = self.database.knows_revocations();
         known.map_err(|it| Error::new(::dynamodb::Exception::InternalServer, it.to_string()))?;
         let signed = SignedRequest {
             method: head.method.as_str(),
             path: head.uri.path(),
-            query: head.uri.query().unwrap_or_default(),
-            headers: &head.headers,
+            query: head.query(),
+            headers: head.headers.all,
             body,
         };
-        let service = if lambda::is_addressed(&head.uri, &head.headers) {
+        let service = if lambda::is_addressed(head) {
             "lambda"
-        } else if sts::is_addressed(&head.uri, &head.headers) {
+        } else if sts::is_addressed(head) {
             "sts"
         } else {
             "dynamodb"
@@ -223,11 +226,11 @@ impl Service {
         grant.map(Some).inspect_err(|_| self.turn_away(peer, head))
     }
 
-    fn turn_away(&self, peer: &Connection, head: &http::request::Parts) {
+    fn turn_away(&self, peer: &Connection, head: &Head<'_>) {
         let operation = operation_of(head).map(OperationName::name).ok();
         let operation = operation.or_else(|| Some(lambda::route(head)?.0.name()));
         let operation = operation.unwrap_or_default();
-        let id = signature::named_key(&head.headers);
+        let id = signature::named_key(head.headers.all);
         self.database.turn_away(peer.peer(), operation, id);
     }
 
@@ -260,8 +263,7 @@ pub(crate) fn failed(
     failed
 }
 
-fn operation_of(head: &http::request::Parts) -> Result<OperationName, Error> {
-    let target = head.headers.get(&server::TARGET);
-    let target = target.and_then(|target| target.to_str().ok());
+fn operation_of(head: &Head<'_>) -> Result<OperationName, Error> {
+    let target = head.headers.target.text();
     OperationName::from_target(target.unwrap_or_default())
 }

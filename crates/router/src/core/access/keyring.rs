@@ -18,6 +18,7 @@ use coordination::records::KeysUsedRecord;
 use locks::Mutex;
 use model::CollectTree as _;
 use quick_cache::sync::Cache;
+use rustc_hash::FxHashMap;
 use tokio::sync::Notify;
 
 use super::issuers::Issuers;
@@ -45,7 +46,7 @@ pub(crate) struct Keys {
     pub(crate) refused: Vec<AccessKey>,
     pub(crate) issuers: Issuers,
     verifier: Verifier,
-    grants: HashMap<String, Arc<Grant>>,
+    grants: FxHashMap<String, Arc<Grant>>,
     /// The limits of each role, which all its sessions share.
     roles: HashMap<String, Buckets>,
     /// By session token. A new version begins without any, so it looks their roles, keys and issuers

@@ -15,7 +15,7 @@ use std::str::FromStr;
 
 use http::header::{ACCEPT_LANGUAGE, HOST, ORIGIN};
 use http::uri::Authority;
-use http::{HeaderMap, Uri};
+use http::{HeaderMap, HeaderValue, Uri};
 
 /// The requests that are served in addition to those of this machine.
 #[derive(Debug, Clone, Default)]
@@ -33,6 +33,28 @@ pub enum WebPage {
     Any,
     /// `https://app.example.com`, or without a scheme for both HTTP and HTTPS.
     Origin(Uri),
+}
+
+/// What a request says about where it comes from.
+#[derive(Clone, Copy)]
+pub(crate) struct Source<'a> {
+    pub(crate) origin: Option<&'a HeaderValue>,
+    pub(crate) host: Option<&'a HeaderValue>,
+    /// It may name a host too.
+    pub(crate) uri: &'a Uri,
+    /// It has the header `Accept-Language`.
+    pub(crate) has_language: bool,
+}
+
+impl<'a> Source<'a> {
+    fn of(headers: &'a HeaderMap, uri: &'a Uri) -> Self {
+        Self {
+            origin: headers.get(ORIGIN),
+            host: headers.get(HOST),
+            uri,
+            has_language: headers.contains_key(ACCEPT_LANGUAGE),
+        }
+    }
 }
 
 /// Why a request is not served.
@@ -65,11 +87,11 @@ impl Refusal {
 impl Sources {
     /// Whether a request with this head is served.
     pub fn admits(&self, headers: &HeaderMap, uri: &Uri) -> bool {
-        self.check(headers, uri).is_ok()
+        self.check(Source::of(headers, uri)).is_ok()
     }
 
-    pub(crate) fn check(&self, headers: &HeaderMap, uri: &Uri) -> Result<(), Refusal> {
-        if let Some(origin) = headers.get(ORIGIN)
+    pub(crate) fn check(&self, source: Source<'_>) -> Result<(), Refusal> {
+        if let Some(origin) = source.origin
             && !self.pages.contains(&WebPage::Any)
         {
             let origin = origin.to_str().ok().and_then(|it| it.parse::<Uri>().ok());
@@ -81,7 +103,7 @@ impl Sources {
             return Ok(());
         }
         // HTTP/1.0 clients send none.
-        let host = headers.get(HOST);
+        let Source { host, uri, .. } = source;
         let in_header = host.is_none_or(|host| host.to_str().is_ok_and(is_address_or_loopback));
         let in_uri = (uri.authority()).is_none_or(|host| is_address_or_loopback(host.as_str()));
         if in_header && in_uri {
@@ -92,10 +114,10 @@ impl Sources {
     }
 
     /// The same where a GET returns data. Browsers send `Accept-Language`, and SDKs don't.
-    pub(crate) fn check_rest(&self, headers: &HeaderMap, uri: &Uri) -> Result<(), Refusal> {
-        self.check(headers, uri)?;
-        let hides_its_page = headers.contains_key(ACCEPT_LANGUAGE) && !headers.contains_key(ORIGIN);
-        if hides_its_page && !Self::default().admits(headers, uri) {
+    pub(crate) fn check_rest(&self, source: Source<'_>) -> Result<(), Refusal> {
+        self.check(source)?;
+        let hides_its_page = source.has_language && source.origin.is_none();
+        if hides_its_page && Self::default().check(source).is_err() {
             return Err(Refusal::ForeignPage);
         }
         Ok(())
@@ -168,7 +190,7 @@ mod tests {
         let mut headers = HeaderMap::new();
         headers.insert(HOST, host.parse().unwrap());
         headers.extend(origin.map(|origin| (ORIGIN, origin.parse().unwrap())));
-        sources.check(&headers, &Uri::from_static("/"))
+        sources.check(Source::of(&headers, &Uri::from_static("/")))
     }
 
     fn with_pages(list: &str) -> Sources {

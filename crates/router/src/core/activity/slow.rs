@@ -9,6 +9,9 @@ use tracing::warn;
 
 const LINES_PER_SECOND: u32 = 5;
 
+/// The text of the header `x-amzn-requestid`.
+pub(crate) type HttpRequestId = [u8; 52];
+
 /// Decides which requests a router logs as slow.
 #[derive(Debug)]
 pub struct SlowLog {
@@ -51,9 +54,9 @@ impl SlowLog {
 /// The times of one request. Its *steps* are its operations on the database, which may overlap.
 pub(crate) struct Trace {
     log: Arc<SlowLog>,
-    pub(crate) arrived: Instant,
+    arrived: Instant,
     /// Only DynamoDB's protocol has one.
-    pub(crate) request_id: Option<String>,
+    pub(crate) request_id: Option<HttpRequestId>,
     steps: Mutex<Steps>,
 }
 
@@ -72,10 +75,10 @@ struct Steps {
 }
 
 impl Trace {
-    pub(crate) fn new(log: &Arc<SlowLog>) -> Self {
+    pub(crate) fn new(log: &Arc<SlowLog>, arrived: Instant) -> Self {
         Self {
             log: Arc::clone(log),
-            arrived: Instant::now(),
+            arrived,
             request_id: None,
             steps: Mutex::default(),
         }
@@ -115,6 +118,7 @@ impl Trace {
         };
         let (queue, shards) = steps.divide(last - first);
         let millis = |time: Duration| time.as_micros() as f64 / 1000.0;
+        let request_id = self.request_id.as_ref();
         warn!(
             operation,
             table = steps.table.as_deref(),
@@ -127,7 +131,7 @@ impl Trace {
             steps = steps.count,
             failed = steps.failed,
             skipped,
-            request_id = self.request_id.as_deref(),
+            request_id = request_id.and_then(|id| str::from_utf8(id).ok()),
             "slow request"
         );
     }
@@ -160,7 +164,8 @@ mod tests {
 
     #[test]
     fn steps_that_overlap_share_their_time() {
-        let (trace, begun) = (Trace::new(&SlowLog::new(SECOND)), Instant::now());
+        let begun = Instant::now();
+        let trace = Trace::new(&SlowLog::new(SECOND), begun);
         for (table, seconds) in [("quick", 4), ("slow", 8)] {
             trace.queued(SECOND * seconds / 4);
             trace.step(|| Some(table.into()), begun, begun + SECOND * seconds, true);

@@ -8,9 +8,8 @@ use std::io::Read;
 use bytes::Bytes;
 use environment::Held;
 use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
-use http::HeaderMap;
-use http::header::CONTENT_ENCODING;
 
+use super::head::Headers;
 use super::server::{MAX_BODY_BYTES, Unread};
 
 /// How many bytes one step unpacks. It is too large for the memory that is kept for small requests.
@@ -26,8 +25,8 @@ pub(super) enum Compression {
 
 impl Compression {
     /// Other encodings are ignored: old SDKs name one for plain JSON.
-    pub(super) fn of(headers: &HeaderMap) -> Option<Self> {
-        let name = headers.get(CONTENT_ENCODING)?.as_bytes();
+    pub(super) fn of(headers: &Headers<'_>) -> Option<Self> {
+        let name = headers.content_encoding.bytes();
         if name.eq_ignore_ascii_case(b"gzip") {
             Some(Self::Gzip)
         } else {

@@ -4,15 +4,13 @@
 use ::triggers::Operation::{Create, Delete, Get, List, Update};
 use ::triggers::{Error, Exception};
 use environment::Connection;
-use http::request::Parts;
-use http::{HeaderMap, Uri};
 use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value};
 use tokio::time::Instant;
 
 use super::Service;
 use super::error::reason_of_status;
-use super::server::TARGET;
+use super::head::Head;
 use crate::core::access::audit::Outcome;
 use crate::core::database::call::{Call, Caller};
 use crate::core::responses::Failed;
@@ -57,29 +55,28 @@ impl From<::dynamodb::Error> for Refusal {
 }
 
 /// Whether a request is for Lambda. DynamoDB's operations work under any path.
-pub(super) fn is_addressed(uri: &Uri, headers: &HeaderMap) -> bool {
-    let path = uri.path();
+pub(super) fn is_addressed(head: &Head<'_>) -> bool {
+    let path = head.uri.path();
     (path.starts_with("/2015-03-31/") || path.starts_with("/2017-03-31/"))
-        && !headers.contains_key(&TARGET)
+        && !head.headers.target.is_present()
 }
 
 /// Whether a request asks for the list of triggers as if that were one of DynamoDB's operations.
 /// `sync` does, because it speaks only that protocol.
-pub(super) fn is_list_operation(headers: &HeaderMap) -> bool {
-    let target = headers.get(&TARGET);
-    target.is_some_and(|it| it == "DynamoDB_20120810.ListEventSourceMappings")
+pub(super) fn is_list_operation(head: &Head<'_>) -> bool {
+    head.headers.target.bytes() == b"DynamoDB_20120810.ListEventSourceMappings"
 }
 
 /// The call that a request names, and the parameters in its path and query.
-pub(super) fn route(head: &Parts) -> Option<(Action, Map<String, Value>)> {
+pub(super) fn route(head: &Head<'_>) -> Option<(Action, Map<String, Value>)> {
     let decode = |text: &str| Value::from(percent_decode_str(text).decode_utf8_lossy());
-    let query = head.uri.query().unwrap_or_default().split('&');
+    let query = head.query().split('&');
     let query = query.filter_map(|parameter| parameter.split_once('='));
     let path: Vec<_> = head.uri.path().trim_matches('/').splitn(4, '/').collect();
     let mut parameters = Map::new();
     let action = match (head.method.as_str(), &path[..]) {
-        ("POST", _) if is_list_operation(&head.headers) => Action::Mapping(List),
-        _ if is_list_operation(&head.headers) => return None,
+        ("POST", _) if is_list_operation(head) => Action::Mapping(List),
+        _ if is_list_operation(head) => return None,
         ("POST", ["2015-03-31", "event-source-mappings"]) => Action::Mapping(Create),
         ("GET", ["2015-03-31", "event-source-mappings"]) => {
             let known = query.filter(|(name, _)| LIST_PARAMETERS.contains(name));
@@ -116,7 +113,7 @@ impl Service {
     pub(super) async fn lambda(
         &self,
         peer: &Connection,
-        head: &Parts,
+        head: &Head<'_>,
         body: &[u8],
         deadline: Instant,
     ) -> Result<(u16, String), Refusal> {

@@ -1,10 +1,9 @@
 //! The answer to calls for AWS's other services. `AWS_ENDPOINT_URL` sends them all here.
 
 use ::dynamodb::{Error, Exception};
-use http::header::{AUTHORIZATION, CONTENT_TYPE};
-use http::{HeaderMap, Method, StatusCode};
+use http::{Method, StatusCode};
 
-use super::server::TARGET;
+use super::head::Headers;
 
 /// It needs no escaping in XML.
 const ADVICE: &str = "This is Mini-DynamoDB, which got a call for another service, probably \
@@ -23,22 +22,22 @@ pub(super) struct Answer {
 }
 
 /// The service that the request's signature names.
-pub(super) fn signed_for(headers: &HeaderMap) -> Option<&str> {
-    let parts = headers.get(AUTHORIZATION)?.to_str().ok()?.split('/');
+pub(super) fn signed_for<'a>(headers: &Headers<'a>) -> Option<&'a str> {
+    let parts = headers.authorization.text()?.split('/');
     let mut pairs = parts.clone().zip(parts.skip(1));
     Some(pairs.find(|it| it.1.starts_with("aws4_request"))?.0)
 }
 
 /// The answer, if the request's target or else its signature names another service.
-pub(super) fn answer(method: &Method, headers: &HeaderMap) -> Option<Answer> {
-    let is_other = match headers.get(&TARGET).and_then(|it| it.to_str().ok()) {
+pub(super) fn answer(method: &Method, headers: &Headers<'_>) -> Option<Answer> {
+    let is_other = match headers.target.text() {
         Some(target) => !target.starts_with("DynamoDB") && target.contains('.'),
         None => signed_for(headers).is_some_and(|service| service != "dynamodb"),
     };
     if !is_other {
         return None;
     }
-    let kind = headers.get(CONTENT_TYPE).and_then(|it| it.to_str().ok());
+    let kind = headers.content_type.text();
     let is_form = kind.is_some_and(|kind| kind.starts_with(FORM));
     let xml =
         format!("<Error><Code>UnknownOperationException</Code><Message>{ADVICE}</Message></Error>");
@@ -83,7 +82,7 @@ mod tests {
             ("dynamodb", "", "", None),
             ("", "", form, None),
         ] {
-            let mut headers = HeaderMap::new();
+            let mut headers = http::HeaderMap::new();
             let signature = format!("AWS4-HMAC-SHA256 Credential=a/1/local/{service}/aws4_request");
             for (name, value, given) in [
                 ("authorization", &*signature, service),
@@ -94,8 +93,8 @@ mod tests {
                     headers.insert(name, value.parse().unwrap());
                 }
             }
-            let body =
-                answer(&Method::POST, &headers).map(|it| String::from_utf8(it.body).unwrap());
+            let body = answer(&Method::POST, &Headers::read(&headers))
+                .map(|it| String::from_utf8(it.body).unwrap());
             assert_eq!(body.is_some(), start.is_some(), "{headers:?}");
             if let Some((body, start)) = body.zip(start) {
                 assert!(body.starts_with(start) && body.contains(ADVICE), "{body}");

@@ -34,12 +34,12 @@ use std::time::Duration;
 
 use ::dynamodb::access::Principal;
 use ::dynamodb::{Error, Exception};
-use http::HeaderName;
 use locks::Mutex;
 use model::{RequestId, limits};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
+use super::head::Headers;
 use results::{Outcome, Responses, WriteResult};
 
 /// How long a call is remembered at least, after its last attempt.
@@ -50,10 +50,6 @@ const GENERATION_SPAN: Duration = Duration::from_secs(15);
 const GENERATION_CALLS: usize = (1 << 19) / 8 * 7;
 /// The most generations. They suffice for more than 100,000 calls a second.
 const GENERATIONS: usize = 32;
-
-static INVOCATION_ID: HeaderName = HeaderName::from_static("amz-sdk-invocation-id");
-static INVOCATION_ID_OF_PHP: HeaderName = HeaderName::from_static("aws-sdk-invocation-id");
-static ATTEMPT: HeaderName = HeaderName::from_static("amz-sdk-request");
 
 const FULL: &str =
     "This router can't remember more writes at the moment. Retry later, or use more routers";
@@ -93,13 +89,13 @@ impl Retries {
     pub(super) fn identify_as(
         &self,
         tenant: Option<&Principal>,
-        headers: &http::HeaderMap,
+        headers: &Headers<'_>,
         body: &[u8],
         now: Instant,
         now_millis: u64,
     ) -> Result<Option<RequestId>, Error> {
-        let text = |name: &HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
-        let id = text(&INVOCATION_ID).or_else(|| text(&INVOCATION_ID_OF_PHP));
+        let id = headers.invocation_id.text();
+        let id = id.or_else(|| headers.invocation_id_of_php.text());
         let Some(id) = id.and_then(parse_uuid) else {
             return Ok(None);
         };
@@ -109,7 +105,7 @@ impl Retries {
         let id = tenant.map_or(id, |it| it.own(&id.to_le_bytes()));
         let client = (id >> 64) as u64;
         let sequence = id as u64;
-        let first = text(&ATTEMPT).map_or(0, first_attempt_bit);
+        let first = headers.attempt.text().map_or(0, first_attempt_bit);
         let key = key_of(client, sequence);
 
         let mut calls = self.calls.lock();
@@ -142,7 +138,7 @@ impl Retries {
         now: Instant,
         now_millis: u64,
     ) -> Result<Option<RequestId>, Error> {
-        self.identify_as(None, headers, body, now, now_millis)
+        self.identify_as(None, &Headers::read(headers), body, now, now_millis)
     }
 
     /// Notes the result of an attempt, and returns the result for the SDK. That is the result of
@@ -316,8 +312,8 @@ fn attempt_number(request: &str) -> Option<u32> {
 }
 
 /// Whether an SDK says that an earlier attempt of this call has failed.
-pub(super) fn is_retry(headers: &http::HeaderMap) -> bool {
-    let request = headers.get(&ATTEMPT).and_then(|it| it.to_str().ok());
+pub(super) fn is_retry(headers: &Headers<'_>) -> bool {
+    let request = headers.attempt.text();
     request.and_then(attempt_number).is_some_and(|it| it > 1)
 }
 
@@ -344,7 +340,7 @@ mod tests {
     #[test]
     fn only_a_number_that_no_first_attempt_has_marks_a_retry() {
         let mut headers = http::HeaderMap::new();
-        assert!(!is_retry(&headers));
+        assert!(!is_retry(&Headers::read(&headers)));
         for (value, expected) in [
             ("attempt=0", false),
             ("attempt=1; max=3", false),
@@ -352,8 +348,8 @@ mod tests {
             ("ttl=20261221T000000Z; attempt=2; max=3", true),
             ("attempt=10", true),
         ] {
-            headers.insert(&ATTEMPT, value.parse().unwrap());
-            assert_eq!(is_retry(&headers), expected, "{value}");
+            headers.insert("amz-sdk-request", value.parse().unwrap());
+            assert_eq!(is_retry(&Headers::read(&headers)), expected, "{value}");
         }
     }
 

@@ -30,7 +30,7 @@ use futures::StreamExt as _;
 use futures::future::poll_immediate;
 use http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
-    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, CONNECTION, CONTENT_TYPE, HOST, ORIGIN,
+    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, CONNECTION, CONTENT_TYPE,
 };
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::Full;
@@ -49,11 +49,14 @@ use super::controls::traffic::Ending;
 use super::controls::{self, interface};
 use super::error::reason_of_status;
 use super::grpc_port::GRPC_PORT_HEADER;
+use super::head::Head;
 use super::idle::{Activity, Watched};
 use super::lambda::{self, Refusal};
+use super::request_id::RequestIds;
 use super::{Exchange, Service, other_services, sts, wakes};
 use crate::core::access::USE_TLS;
 use crate::core::access::sources::Sources;
+use crate::core::activity::slow::HttpRequestId;
 use crate::core::options::DynamoDb;
 use crate::core::responses::{Failed, Protocol};
 use crate::core::serving::CUT_OFF;
@@ -63,10 +66,12 @@ pub(super) const MAX_BODY_BYTES: usize = 16 << 20;
 /// How long an operation may take. The SDKs wait longer.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The header that names the operation. A name that is given as text is parsed at each use.
-pub(super) static TARGET: HeaderName = HeaderName::from_static("x-amz-target");
+// A name that is given as text is parsed at each use.
 static CHECKSUM: HeaderName = HeaderName::from_static("x-amz-crc32");
 static REQUEST_ID: HeaderName = HeaderName::from_static("x-amzn-requestid");
+
+/// The content types of an operation.
+const JSON_TYPES: [&str; 2] = ["application/x-amz-json-1.0", "application/json"];
 
 const SERVING: &str = "/health/serving";
 /// What may follow `/health/`. A router can't answer `caught-up`, which is about a data node.
@@ -90,9 +95,6 @@ const INCOMPLETE: &str = "The body of the request arrived too slowly or ended ea
 
 type HttpResponse = Response<Full<Bytes>>;
 
-/// 52 capital letters and digits, as in AWS. Clients write it to their logs.
-pub(super) type RequestId = [u8; 52];
-
 /// Marks a response that the metrics leave out: to a health check, a preflight or a control.
 #[derive(Clone)]
 struct Uncounted;
@@ -108,6 +110,24 @@ struct Client {
     options: Arc<DynamoDb>,
     peer: Arc<Connection>,
     activity: Activity,
+    ids: RequestIds,
+}
+
+impl Client {
+    /// An empty reservation of memory for a request.
+    fn hold(&self) -> Held {
+        Held::new(
+            Arc::clone(&self.service.database.memory),
+            Arc::clone(&self.peer),
+        )
+    }
+}
+
+/// The response to an operation, without its headers.
+struct Answer {
+    status: StatusCode,
+    body: Bytes,
+    exchange: Exchange,
 }
 
 /// Serves incoming connections until `stop` is cancelled, then finishes the requests in flight.
@@ -122,12 +142,13 @@ pub(crate) async fn serve(
     while let Some(socket) = incoming.next().await {
         // A connection that was not established.
         let Ok(socket) = socket else { continue };
-        let client = Arc::new(Client {
+        let client = Client {
             service: Arc::clone(&service),
             options: Arc::clone(&options),
             peer: socket.connect_info(),
             activity: Activity::default(),
-        });
+            ids: RequestIds::new(),
+        };
         // Each poll locks the token, so each connection has its own.
         let serving = serve_connection(client, socket, stop.child_token());
         spawn_owned(connections.track_future(serving));
@@ -139,13 +160,12 @@ pub(crate) async fn serve(
     connections.wait().await;
 }
 
-async fn serve_connection(client: Arc<Client>, socket: Socket, stop: CancellationToken) {
-    let shared = Arc::clone(&client);
+async fn serve_connection(client: Client, socket: Socket, stop: CancellationToken) {
+    let client = &client;
     let respond = service_fn(move |request| {
-        let client = Arc::clone(&shared);
         client.activity.set_has_request(true);
         async move {
-            let response = respond(&client.service, &client.options, &client.peer, request).await;
+            let response = respond(client, request).await;
             client.activity.set_has_request(false);
             count(&client.service, &response);
             match response.extensions().get::<Lost>() {
@@ -176,65 +196,73 @@ async fn serve_connection(client: Arc<Client>, socket: Socket, stop: Cancellatio
     let _ = connection.await;
 }
 
-async fn respond(
-    service: &Service,
-    options: &DynamoDb,
-    peer: &Arc<Connection>,
-    request: Request<Body>,
-) -> HttpResponse {
-    if interface::is_addressed(request.uri(), request.headers()) {
-        return uncounted(Box::pin(control(service, options, peer, request)).await);
+async fn respond(client: &Client, request: Request<Body>) -> HttpResponse {
+    let (service, options, peer) = (&client.service, &client.options, &client.peer);
+    let (parts, body) = request.into_parts();
+    let head = Head::read(&parts);
+    if interface::is_addressed(&head) {
+        return uncounted(Box::pin(control(client, &head, body)).await);
     }
-    let is_lambda = lambda::is_addressed(request.uri(), request.headers())
-        || lambda::is_list_operation(request.headers());
+    let id = client.ids.next();
+    let is_lambda = lambda::is_addressed(&head) || lambda::is_list_operation(&head);
     let check = if is_lambda {
         Sources::check_rest
     } else {
         Sources::check
     };
     if !service.has_keys()
-        && let Err(refusal) = check(&options.sources, request.headers(), request.uri())
+        && let Err(refusal) = check(&options.sources, head.source())
     {
         let error = Error::new(Exception::AccessDenied, refusal.advice(options.is_local));
         // Without the headers below, a web page can't even read the refusal.
-        return refused(StatusCode::FORBIDDEN, &error);
+        return refused(StatusCode::FORBIDDEN, &error, &id);
     }
-    let origin = request.headers().get(ORIGIN).cloned();
-    let is_probe = matches!(
-        request.uri().path(),
-        "/health/ready" | "/health/live" | SERVING
-    );
-    let has_form = request.method() == Method::POST
-        || request.method() == Method::GET && !is_probe && request.uri().query().is_some();
-    let mut response = match *request.method() {
-        Method::OPTIONS => uncounted(preflight(request.headers(), is_lambda)),
-        _ if is_lambda => Box::pin(call_lambda(service, peer, request)).await,
-        _ if has_form && sts::is_addressed(request.uri(), request.headers()) => {
-            Box::pin(call_sts(service, peer, request)).await
+    let origin = head.headers.origin.value().cloned();
+    let is_probe = matches!(head.uri.path(), "/health/ready" | "/health/live" | SERVING);
+    let has_form = head.method == Method::POST
+        || head.method == Method::GET && !is_probe && head.uri.query().is_some();
+    let mut response = match *head.method {
+        Method::OPTIONS => uncounted(preflight(&head, is_lambda)),
+        _ if is_lambda => with_request_id(Box::pin(call_lambda(client, &head, body)).await, &id),
+        _ if has_form && sts::is_addressed(&head) => {
+            with_request_id(Box::pin(call_sts(client, &head, body, &id)).await, &id)
         }
-        _ if !is_probe
-            && let Some(answer) = other_services::answer(request.method(), request.headers()) =>
-        {
-            for_other_service(answer)
+        _ if !is_probe && let Some(answer) = other_services::answer(head.method, &head.headers) => {
+            with_request_id(for_other_service(answer), &id)
         }
-        Method::POST => post(service, peer, request).await,
+        Method::POST if !service.database.admits(peer) => {
+            service.turn_away(peer, &head);
+            let error = Error::new(Exception::AccessDenied, USE_TLS);
+            let response = closing(refused(StatusCode::FORBIDDEN, &error, &id));
+            failing(response, Reason::Unauthenticated.into())
+        }
+        Method::POST if !head.headers.has_type(&JSON_TYPES) => {
+            with_request_id(unknown_protocol(), &id)
+        }
+        Method::POST => match post(client, &head, body, &id).await {
+            Some(answer) => answer.into_response(parts.headers),
+            None => closing(with_request_id(
+                plain(StatusCode::PAYLOAD_TOO_LARGE, ""),
+                &id,
+            )),
+        },
         // Presets of test runners take this error for the sign that DynamoDB Local is up. Some never
         // read it, so an open connection would keep their process alive.
         Method::GET | Method::HEAD if options.is_local && !is_probe => {
             let error = Error::new(Exception::MissingAuthenticationToken, SEND_POST);
-            uncounted(closing(refused(StatusCode::BAD_REQUEST, &error)))
+            uncounted(closing(refused(StatusCode::BAD_REQUEST, &error, &id)))
         }
         Method::GET | Method::HEAD => {
-            let mut response = health(service, &request);
+            let mut response = health(service, &head);
             let port = &service.grpc_port;
-            if let Some(answer) = port.answer(request.headers(), peer.peer(), options.is_local) {
+            if let Some(answer) = port.answer(head.headers.all, peer.peer(), options.is_local) {
                 response.headers_mut().insert(GRPC_PORT_HEADER, answer);
             }
             uncounted(response)
         }
         _ => {
             let error = Error::new(Exception::UnknownOperation, SEND_POST);
-            refused(StatusCode::METHOD_NOT_ALLOWED, &error)
+            refused(StatusCode::METHOD_NOT_ALLOWED, &error, &id)
         }
     };
     if let Some(origin) = origin {
@@ -264,20 +292,20 @@ fn plain(status: StatusCode, text: impl Into<Bytes>) -> HttpResponse {
     response
 }
 
-/// A response with the headers that SDKs read. `checksum` is the body's CRC32.
+/// A response with the headers that SDKs read.
 ///
 /// It reuses the memory of `headers`, and hyper reuses it again for the next request.
-fn json(status: StatusCode, mut headers: HeaderMap, checksum: u32, body: Bytes) -> HttpResponse {
+fn json(status: StatusCode, mut headers: HeaderMap, body: Bytes) -> HttpResponse {
     headers.clear();
     let json = HeaderValue::from_static("application/x-amz-json-1.0");
     headers.insert(CONTENT_TYPE, json);
-    headers.insert(&CHECKSUM, checksum.into());
+    headers.insert(&CHECKSUM, crc32fast::hash(&body).into());
     let mut response = plain(status, body);
     *response.headers_mut() = headers;
     response
 }
 
-fn with_request_id(mut response: HttpResponse, id: &RequestId) -> HttpResponse {
+fn with_request_id(mut response: HttpResponse, id: &HttpRequestId) -> HttpResponse {
     if let Ok(id) = HeaderValue::from_bytes(id) {
         response.headers_mut().insert(&REQUEST_ID, id);
     }
@@ -290,23 +318,20 @@ fn closing(mut response: HttpResponse) -> HttpResponse {
     response
 }
 
-fn refused(status: StatusCode, error: &Error) -> HttpResponse {
-    let body = error.body();
-    let checksum = crc32fast::hash(&body);
-    let response = json(status, HeaderMap::new(), checksum, body.into());
-    failing(with_request_id(response, &request_id()), error.into())
+fn refused(status: StatusCode, error: &Error, id: &HttpRequestId) -> HttpResponse {
+    let response = json(status, HeaderMap::new(), error.body().into());
+    failing(with_request_id(response, id), error.into())
 }
 
 fn for_other_service(answer: other_services::Answer) -> HttpResponse {
     let mut response = plain(answer.status, answer.body);
     let kind = HeaderValue::from_static(answer.content_type);
     response.headers_mut().insert(CONTENT_TYPE, kind);
-    with_request_id(response, &request_id())
+    response
 }
 
 fn unknown_protocol() -> HttpResponse {
-    let body = "<UnknownOperationException/>\n";
-    with_request_id(plain(StatusCode::NOT_FOUND, body), &request_id())
+    plain(StatusCode::NOT_FOUND, "<UnknownOperationException/>\n")
 }
 
 fn uncounted(mut response: HttpResponse) -> HttpResponse {
@@ -332,37 +357,37 @@ fn count(service: &Service, response: &HttpResponse) {
     service.database.count_response(Protocol::Dynamodb, failed);
 }
 
-fn health(service: &Service, request: &Request<Body>) -> HttpResponse {
-    let check = request.uri().path().strip_prefix("/health/");
+fn health(service: &Service, head: &Head<'_>) -> HttpResponse {
+    let path = head.uri.path();
+    let check = path.strip_prefix("/health/");
     if check.is_some_and(|it| !CHECKS.contains(&it)) {
         return plain(StatusCode::NOT_FOUND, NO_SUCH_CHECK);
     }
     let is_ready = service.database.health.borrow().ready;
-    if !is_ready && request.uri().path() != "/health/live" {
+    if !is_ready && path != "/health/live" {
         return plain(StatusCode::SERVICE_UNAVAILABLE, NOT_READY);
     }
-    if watchdog::is_exiting() && request.uri().path() == SERVING {
+    if watchdog::is_exiting() && path == SERVING {
         return plain(
             StatusCode::SERVICE_UNAVAILABLE,
             "not serving: the process is stuck\n",
         );
     }
-    if service.database.is_cut_off() && request.uri().path() == SERVING {
+    if service.database.is_cut_off() && path == SERVING {
         return plain(
             StatusCode::SERVICE_UNAVAILABLE,
             format!("not serving: {CUT_OFF}\n"),
         );
     }
-    let headers = request.headers();
-    let host = headers.get(HOST).and_then(|host| host.to_str().ok());
+    let host = head.headers.host.text();
     let host = host.unwrap_or("dynamodb.local.amazonaws.com");
     plain(StatusCode::OK, format!("healthy: {host} "))
 }
 
 /// Only the request of a web page has an origin, and needs these headers.
-fn preflight(request: &HeaderMap, is_lambda: bool) -> HttpResponse {
+fn preflight(head: &Head<'_>, is_lambda: bool) -> HttpResponse {
     let mut response = plain(StatusCode::OK, "");
-    if !request.contains_key(ORIGIN) {
+    if !head.headers.origin.is_present() {
         return response;
     }
     let methods = if is_lambda {
@@ -383,43 +408,29 @@ fn preflight(request: &HeaderMap, is_lambda: bool) -> HttpResponse {
     response
 }
 
-/// Executes an operation.
-async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>) -> HttpResponse {
-    let (parts, body) = request.into_parts();
-    if !service.database.admits(peer) {
-        service.turn_away(peer, &parts);
-        let error = Error::new(Exception::AccessDenied, USE_TLS);
-        let response = closing(refused(StatusCode::FORBIDDEN, &error));
-        return failing(response, Reason::Unauthenticated.into());
-    }
-    if !has_json(&parts.headers) {
-        return unknown_protocol();
-    }
-    let held = Held::new(Arc::clone(&service.database.memory), Arc::clone(peer));
+/// Executes an operation. `None` if its body is too long.
+async fn post(client: &Client, parts: &Head<'_>, body: Body, id: &HttpRequestId) -> Option<Answer> {
+    let (service, peer, held) = (&client.service, &client.peer, client.hold());
     let mut exchange = Exchange {
-        id: request_id(),
+        id: *id,
         ending: Ending::default(),
         failed: None,
     };
-    let result = match receive(service, peer, &parts, body, &held).await {
+    let result = match receive(service, peer, parts, body, &held).await {
         Ok((sent, unpacked)) => {
             let body: &[u8] = unpacked.as_ref().unwrap_or(&sent);
             let request = std::pin::pin!(async {
                 let packed = unpacked.as_ref().map_or(0, |_| sent.len());
                 let reserve = tree_memory(service, &held, 2 * body.len() + packed);
                 let _inside = service.enter().await;
-                let deadline = Instant::now() + TIMEOUT;
                 let bodies = (&sent[..], body);
                 service
-                    .execute(peer, &parts, bodies, reserve, deadline, &mut exchange)
+                    .execute(peer, parts, bodies, reserve, Instant::now(), &mut exchange)
                     .await
             });
             service.database.decoding(body.len(), request).await
         }
-        Err(Unread::TooLong) => {
-            let response = plain(StatusCode::PAYLOAD_TOO_LARGE, "");
-            return closing(with_request_id(response, &exchange.id));
-        }
+        Err(Unread::TooLong) => return None,
         Err(Unread::NoMemory) => Err(overloaded(NO_MEMORY)),
         Err(Unread::Broken) => Err(overloaded(INCOMPLETE)),
         Err(Unread::Damaged) => Err(Error::serialization(DAMAGED)),
@@ -436,33 +447,39 @@ async fn post(service: &Service, peer: &Arc<Connection>, request: Request<Body>)
             )
         }
     };
-    let checksum = crc32fast::hash(&body);
-    let response = json(status, parts.headers, checksum, held.answer(body.into()));
-    let mut response = with_request_id(response, &exchange.id);
-    if let Some(failed) = exchange.failed {
-        response = failing(response, failed);
-    }
+    let body = held.answer(body.into());
     exchange.ending.wait().await;
-    if exchange.ending.closes_connection {
-        response.extensions_mut().insert(Lost);
+    Some(Answer {
+        status,
+        body,
+        exchange,
+    })
+}
+
+impl Answer {
+    /// It reuses the memory of the request's headers.
+    fn into_response(self, headers: HeaderMap) -> HttpResponse {
+        let response = json(self.status, headers, self.body);
+        let mut response = with_request_id(response, &self.exchange.id);
+        if let Some(failed) = self.exchange.failed {
+            response = failing(response, failed);
+        }
+        if self.exchange.ending.closes_connection {
+            response.extensions_mut().insert(Lost);
+        }
+        response
     }
-    response
 }
 
 /// Executes one of Lambda's calls.
-async fn call_lambda(
-    service: &Service,
-    peer: &Arc<Connection>,
-    request: Request<Body>,
-) -> HttpResponse {
-    let (parts, body) = request.into_parts();
-    let held = Held::new(Arc::clone(&service.database.memory), Arc::clone(peer));
+async fn call_lambda(client: &Client, parts: &Head<'_>, body: Body) -> HttpResponse {
+    let (service, peer, held) = (&client.service, &client.peer, client.hold());
     let result = if service.database.admits(peer) {
         match read(body, &held).await {
             Ok(body) => {
                 let _inside = service.enter().await;
                 service
-                    .lambda(peer, &parts, &body, Instant::now() + TIMEOUT)
+                    .lambda(peer, parts, &body, Instant::now() + TIMEOUT)
                     .await
             }
             Err(Unread::TooLong) => Err(crate::work::triggers::calls::too_long().into()),
@@ -470,7 +487,7 @@ async fn call_lambda(
             Err(_) => Err(overloaded(INCOMPLETE).into()),
         }
     } else {
-        service.turn_away(peer, &parts);
+        service.turn_away(peer, parts);
         Err(Refusal {
             failed: Reason::Unauthenticated.into(),
             ..Error::new(Exception::AccessDenied, USE_TLS).into()
@@ -488,17 +505,18 @@ async fn call_lambda(
         headers.insert("x-amzn-errortype", HeaderValue::from_static(refusal.name));
         response = failing(response, refusal.failed);
     }
-    with_request_id(response, &request_id())
+    response
 }
 
 /// Executes one of STS's calls.
 async fn call_sts(
-    service: &Service,
-    peer: &Arc<Connection>,
-    request: Request<Body>,
+    client: &Client,
+    parts: &Head<'_>,
+    body: Body,
+    id: &HttpRequestId,
 ) -> HttpResponse {
-    let (parts, body) = request.into_parts();
-    let id = String::from_utf8_lossy(&request_id()).into_owned();
+    let (service, peer, held) = (&client.service, &client.peer, client.hold());
+    let id = String::from_utf8_lossy(id);
     let xml = |result: Result<String, Fault>| {
         let mut response = match result {
             Ok(body) => plain(StatusCode::OK, body),
@@ -510,17 +528,13 @@ async fn call_sts(
         };
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/xml"));
-        if let Ok(id) = HeaderValue::from_str(&id) {
-            headers.insert(&REQUEST_ID, id);
-        }
         response
     };
     if !service.database.admits(peer) {
-        service.turn_away(peer, &parts);
+        service.turn_away(peer, parts);
         let response = closing(xml(Err(Fault::new(Code::AccessDenied, USE_TLS))));
         return failing(response, Reason::Unauthenticated.into());
     }
-    let held = Held::new(Arc::clone(&service.database.memory), Arc::clone(peer));
     let most = ::dynamodb::sts::MAX_BODY_BYTES;
     let body = match read_up_to(most, body, &held).await {
         Ok(body) => body,
@@ -531,27 +545,21 @@ async fn call_sts(
         Err(Unread::NoMemory) => return xml(Err(overloaded(NO_MEMORY).into())),
         Err(_) => return xml(Err(overloaded(INCOMPLETE).into())),
     };
-    let form = sts::parameters(&parts, &body);
+    let form = sts::parameters(parts, &body);
     let Some(action) = Action::of(&form) else {
-        let answer = other_services::answer(&parts.method, &parts.headers);
+        let answer = other_services::answer(parts.method, &parts.headers);
         return answer.map_or_else(unknown_protocol, for_other_service);
     };
     xml(service
-        .sts(peer, (&parts, &body[..]), (action, &form), &id)
+        .sts(peer, (parts, &body[..]), (action, &form), &id)
         .await)
 }
 
 /// Executes a control for tests.
-async fn control(
-    service: &Service,
-    options: &DynamoDb,
-    peer: &Arc<Connection>,
-    request: Request<Body>,
-) -> HttpResponse {
-    let (parts, body) = request.into_parts();
-    let source = interface::check_source(options, service.has_keys(), &parts);
-    let page = parts.headers.get(ORIGIN).filter(|_| source.is_ok());
-    let held = Held::new(Arc::clone(&service.database.memory), Arc::clone(peer));
+async fn control(client: &Client, parts: &Head<'_>, body: Body) -> HttpResponse {
+    let (service, peer, held) = (&client.service, &client.peer, client.hold());
+    let source = interface::check_source(&client.options, service.has_keys(), parts);
+    let page = parts.headers.origin.value().filter(|_| source.is_ok());
     let body = async {
         let most = interface::MAX_BODY_BYTES;
         let read = read_up_to(most, body, &held).await;
@@ -565,9 +573,9 @@ async fn control(
         })
     };
     let result = match source {
-        Ok(()) if parts.method == Method::OPTIONS => Ok(preflight(&parts.headers, false)),
+        Ok(()) if parts.method == Method::OPTIONS => Ok(preflight(parts, false)),
         Ok(()) => {
-            let answer = service.control(peer, &parts, body).await;
+            let answer = service.control(peer, parts, body).await;
             answer.map(|body| plain(StatusCode::OK, body))
         }
         Err(refusal) => Err(refusal),
@@ -608,23 +616,6 @@ fn overloaded(message: &str) -> Error {
     Error::new(Exception::Throttling, message)
 }
 
-fn has_json(headers: &HeaderMap) -> bool {
-    let kind = headers
-        .get(CONTENT_TYPE)
-        .and_then(|kind| kind.to_str().ok());
-    let kind = kind.and_then(|kind| kind.split(';').next()).map(str::trim);
-    kind.is_some_and(|kind| {
-        kind.eq_ignore_ascii_case("application/x-amz-json-1.0")
-            || kind.eq_ignore_ascii_case("application/json")
-    })
-}
-
-fn request_id() -> RequestId {
-    let mut random = [0_u8; 52];
-    rand::fill(&mut random[..]);
-    random.map(|byte| b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"[usize::from(byte % 32)])
-}
-
 /// Why a request's body was not read.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Unread {
@@ -642,7 +633,7 @@ pub(super) enum Unread {
 async fn receive(
     service: &Service,
     peer: &Connection,
-    parts: &http::request::Parts,
+    parts: &Head<'_>,
     body: Body,
     held: &Held,
 ) -> Result<(Bytes, Option<Bytes>), Unread> {
@@ -712,17 +703,5 @@ async fn read_up_to(most: usize, mut body: Body, held: &Held) -> Result<Bytes, U
             return Ok(data);
         }
         arrived.extend_from_slice(&data);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn request_ids_have_amazons_form() {
-        let is_valid = |byte: &u8| byte.is_ascii_uppercase() || byte.is_ascii_digit();
-        assert!(request_id().iter().all(is_valid));
-        assert_ne!(request_id(), request_id());
     }
 }

@@ -6,11 +6,9 @@ use ::dynamodb::permission::{Circumstances, Denial};
 use ::dynamodb::sts::{self, Action, Code, Fault, Form, Session, WebToken};
 use api::Reason;
 use environment::Connection;
-use http::header::{AUTHORIZATION, CONTENT_TYPE};
-use http::request::Parts;
-use http::{HeaderMap, Uri};
 
 use super::controls::interface;
+use super::head::Head;
 use super::{Service, lambda, other_services};
 use crate::core::access::audit::Outcome;
 use crate::core::access::keyring::{Grant, Keys};
@@ -20,25 +18,25 @@ const NO_KEYS: &str = "This server has no access keys, and so no roles. Use any 
                        place of the role, or start the server with --access-keys FILE";
 
 /// Whether a request may be for STS: a form or a query that is signed for STS, or not at all.
-pub(super) fn is_addressed(uri: &Uri, headers: &HeaderMap) -> bool {
-    let is_form =
-        |kind: &http::HeaderValue| kind.as_bytes().starts_with(other_services::FORM.as_bytes());
+pub(super) fn is_addressed(head: &Head<'_>) -> bool {
+    let Head { uri, headers, .. } = head;
+    let is_form = |kind: &[u8]| kind.starts_with(other_services::FORM.as_bytes());
     let has_action = |query: &str| Action::of(query.as_bytes()).is_some();
-    (headers.get(CONTENT_TYPE).is_some_and(is_form) || uri.query().is_some_and(has_action))
-        && !headers.contains_key("x-amz-target")
-        && (!headers.contains_key(AUTHORIZATION)
+    !headers.target.is_present()
+        && (is_form(headers.content_type.bytes()) || uri.query().is_some_and(has_action))
+        && (!headers.authorization.is_present()
             || other_services::signed_for(headers) == Some("sts"))
-        && !interface::is_addressed(uri, headers)
-        && !lambda::is_addressed(uri, headers)
+        && !interface::is_addressed(head)
+        && !lambda::is_addressed(head)
 }
 
 /// The parameters in the address and in the body, as one form. Those of a signature are left out.
-pub(super) fn parameters(Parts { uri, headers, .. }: &Parts, body: &[u8]) -> Vec<u8> {
+pub(super) fn parameters(Head { uri, headers, .. }: &Head<'_>, body: &[u8]) -> Vec<u8> {
     let Some(query) = uri.query().filter(|it| Action::of(it.as_bytes()).is_some()) else {
         return body.to_vec();
     };
     // A signature in the address need not cover the body, which could add tags.
-    let is_presigned = !headers.contains_key(AUTHORIZATION) && query.contains("X-Amz-");
+    let is_presigned = !headers.authorization.is_present() && query.contains("X-Amz-");
     let (query, body) = (query.split('&'), if is_presigned { &[] } else { body });
     let own = query
         .filter(|it| !it.starts_with("X-Amz-"))
@@ -51,7 +49,7 @@ impl Service {
     pub(super) async fn sts(
         &self,
         peer: &Connection,
-        (head, body): (&Parts, &[u8]),
+        (head, body): (&Head<'_>, &[u8]),
         (action, form): (Action, &[u8]),
         request_id: &str,
     ) -> Result<String, Fault> {

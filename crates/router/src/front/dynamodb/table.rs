@@ -111,7 +111,9 @@ impl Service {
             OnTables::UpdateInsights(update) => self.update_insights(&update, call).await?,
             OnTables::DescribeLimits => constant::DESCRIBE_LIMITS.into(),
             OnTables::DescribeEndpoints => {
-                let address = context.http.map(|(headers, _)| constant::address(headers));
+                let address = context
+                    .http
+                    .map(|(headers, _)| constant::address(headers.all));
                 let address = address.as_deref().unwrap_or("localhost");
                 // Without a scheme, SDKs use HTTPS.
                 let bare = (address.strip_prefix("http://")).filter(|_| context.is_encrypted);

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use ::dynamodb::access::Right;
 use environment::Connection;
-use http::header::{CONTENT_TYPE, ORIGIN};
-use http::request::Parts;
-use http::{HeaderMap, Method, StatusCode, Uri};
+use http::header::ORIGIN;
+use http::{Method, StatusCode};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -21,6 +20,7 @@ use crate::core::database::call::{Call, Caller};
 use crate::core::options::DynamoDb;
 use crate::core::responses::Protocol;
 use crate::core::visit::{Operation, Visit};
+use crate::front::dynamodb::head::Head;
 
 const PREFIX: &str = "/_minidynamo/";
 /// The longest request.
@@ -74,15 +74,15 @@ const CONTROLS: [(&str, Control); 15] = [
 ];
 
 /// Whether a request is for a control. DynamoDB's operations work under any path.
-pub(crate) fn is_addressed(uri: &Uri, headers: &HeaderMap) -> bool {
-    uri.path().starts_with(PREFIX) && !headers.contains_key("x-amz-target")
+pub(crate) fn is_addressed(head: &Head<'_>) -> bool {
+    !head.headers.target.is_present() && head.uri.path().starts_with(PREFIX)
 }
 
 /// Refuses foreign web pages and host names. Such a page must not be able to read the refusal.
 pub(crate) fn check_source(
     options: &DynamoDb,
     has_keys: bool,
-    head: &Parts,
+    head: &Head<'_>,
 ) -> Result<(), Refusal> {
     let strict = Sources {
         any_host: options.sources.any_host || has_keys,
@@ -92,15 +92,15 @@ pub(crate) fn check_source(
             Vec::new()
         },
     };
-    let message = match strict.check(&head.headers, &head.uri) {
-        Ok(()) if head.headers.get_all(ORIGIN).iter().count() <= 1 => return Ok(()),
+    let message = match strict.check(head.source()) {
+        Ok(()) if head.headers.all.get_all(ORIGIN).iter().count() <= 1 => return Ok(()),
         Ok(()) | Err(sources::Refusal::ForeignPage) => FOREIGN_PAGE,
         Err(refusal) => refusal.advice(options.is_local),
     };
     Err(Refusal::new(StatusCode::FORBIDDEN, message))
 }
 
-fn route(head: &Parts) -> Result<(&'static str, Control), Refusal> {
+fn route(head: &Head<'_>) -> Result<(&'static str, Control), Refusal> {
     let name = head.uri.path().strip_prefix(PREFIX).unwrap_or_default();
     let Some(found) = CONTROLS.into_iter().find(|it| it.0 == name) else {
         let all = CONTROLS.map(|it| it.0).join(", ");
@@ -112,9 +112,7 @@ fn route(head: &Parts) -> Result<(&'static str, Control), Refusal> {
         return Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, message));
     }
     // A web page can't send this type without asking first.
-    let kind = head.headers.get(CONTENT_TYPE);
-    let kind = kind.and_then(|it| it.to_str().ok()?.split(';').next());
-    if !kind.is_some_and(|it| it.trim().eq_ignore_ascii_case("application/json")) {
+    if !head.headers.has_type(&["application/json"]) {
         let message = "the header `Content-Type` must be application/json";
         return Err(Refusal::mistake(message));
     }
@@ -126,7 +124,7 @@ impl Service {
     pub(crate) async fn control(
         &self,
         peer: &Connection,
-        head: &Parts,
+        head: &Head<'_>,
         body: impl Future<Output = Result<bytes::Bytes, Refusal>>,
     ) -> Result<Vec<u8>, Refusal> {
         let forbidden = |message: String| Refusal::new(StatusCode::FORBIDDEN, message);
@@ -287,7 +285,7 @@ mod tests {
             let request = http::Request::builder().header(ORIGIN, origin).body(());
             let (head, ()) = request.unwrap().into_parts();
             for has_keys in [false, true] {
-                let checked = check_source(&options, has_keys, &head);
+                let checked = check_source(&options, has_keys, &Head::read(&head));
                 assert_eq!(checked.is_ok(), is_let_in, "{origin}");
             }
         }

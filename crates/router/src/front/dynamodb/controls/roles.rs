@@ -5,8 +5,6 @@ use std::sync::Arc;
 
 use ::dynamodb::access::{AccessKey, Principal};
 use ::dynamodb::{Error, Exception};
-use http::HeaderMap;
-use http::header::AUTHORIZATION;
 use policy::{Kind, Policies, Policy, Scope};
 use transfer::Role;
 
@@ -17,9 +15,9 @@ use crate::core::access::keyring::Grant;
 const PREFIX: &str = "role:";
 
 impl Controls {
-    /// The rights of the role that a request's key names. `None` for any other key.
-    pub(crate) fn role(&self, headers: &HeaderMap) -> Result<Option<Arc<Grant>>, Error> {
-        let Some(name) = function_in(headers) else {
+    /// The rights of the role that the key in the header `Authorization` names. `None` for any other key.
+    pub(crate) fn role(&self, authorization: Option<&str>) -> Result<Option<Arc<Grant>>, Error> {
+        let Some(name) = authorization.and_then(function_in) else {
             return Ok(None);
         };
         if let Some(grant) = self.grants.lock().get(name) {
@@ -40,8 +38,7 @@ impl Controls {
 }
 
 /// The header has `Credential=KEY/DAY/REGION/SERVICE/aws4_request`.
-fn function_in(headers: &HeaderMap) -> Option<&str> {
-    let header = headers.get(AUTHORIZATION)?.to_str().ok()?;
+fn function_in(header: &str) -> Option<&str> {
     let (_, credential) = header.split_once("Credential=")?;
     credential.strip_prefix(PREFIX)?.split(['/', ',']).next()
 }
@@ -107,10 +104,9 @@ mod tests {
         });
         let role = |key: &str| {
             let header = format!("AWS4-HMAC-SHA256 Credential={key}/20260101/local/dynamodb");
-            let header = header.parse().unwrap();
-            controls.role(&HeaderMap::from_iter([(AUTHORIZATION, header)]))
+            controls.role(Some(&header))
         };
-        assert!(controls.role(&HeaderMap::new()).unwrap().is_none());
+        assert!(controls.role(None).unwrap().is_none());
         assert!(role("Ship").unwrap().is_none());
         let arn = "arn:aws:sts::000000000000:assumed-role/ShipRole/Ship";
         assert_eq!(role("role:Ship").unwrap().unwrap().principal.arn, arn);
