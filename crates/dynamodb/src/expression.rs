@@ -71,11 +71,9 @@ impl<'a> Substitutions<'a> {
         let entries = entries(request, VALUES, Symbol::Value)?;
         let mut values = Vec::with_capacity(entries.len());
         for (key, value) in entries {
-            let value = attribute::parse(value).map_err(|error| explain(key, error))?;
-            let constant = Constant {
-                encoded: Encoded::from(&value),
-                size: value.size(),
-            };
+            let encoded = attribute::encode(value).map_err(|error| explain(key, error))?;
+            let size = encoded.as_value().size();
+            let constant = Constant { encoded, size };
             bytes += key.len() + constant.size;
             values.push(Substitute::new(key, constant));
         }
