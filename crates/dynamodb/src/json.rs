@@ -69,7 +69,7 @@ impl<'a> Json<'a> {
 
     /// Parses a request for this operation, if that is known. Each item that it puts becomes a
     /// [`Json::Item`], whose encoding is not longer than its text. An item that is far too large is
-    /// only checked.
+    /// only checked, and not for repeated names or members of sets.
     ///
     /// `reserve` gets the bytes of the tree's memory, in several steps if it is large. Its error
     /// ends the parsing.

@@ -81,6 +81,7 @@ pub(super) fn object<'a>(
         items,
         reserve,
         unreserved: 0,
+        is_large: false,
         refusal: None,
     };
     // One check of the whole text is much quicker than one for each short string.
@@ -89,7 +90,8 @@ pub(super) fn object<'a>(
         Err(_) => reading.all(serde_json::Deserializer::from_slice(text), place),
     };
     let json = parsed.map_err(|error| reading.refusal.unwrap_or_else(|| unreadable(&error)))?;
-    (reading.reserve)(reading.unreserved)?;
+    let least = if reading.is_large { STEP_BYTES } else { 0 };
+    (reading.reserve)(reading.unreserved.max(least))?;
     match json {
         Json::Object(_) | Json::Item(_) => Ok(json),
         _ => Err(Error::malformed_json()),
@@ -122,6 +124,8 @@ struct Reading<'a, 'r> {
     reserve: &'r mut dyn FnMut(usize) -> Result<(), Error>,
     /// The memory of the tree that was not passed to `reserve` yet.
     unreserved: usize,
+    /// Whether the tree has reserved a step.
+    is_large: bool,
     /// The error of `reserve`, which serde's errors can't carry.
     refusal: Option<Error>,
 }
@@ -161,6 +165,7 @@ impl<'a, 'r> Reading<'a, 'r> {
     #[cold]
     fn reserve_step<E: de::Error>(&mut self) -> Result<(), E> {
         stint::give_way();
+        self.is_large = true;
         let bytes = std::mem::take(&mut self.unreserved);
         (self.reserve)(bytes).map_err(|refusal| {
             self.refusal = Some(refusal);

@@ -90,7 +90,8 @@ impl Default for Builder {
 }
 
 impl Builder {
-    /// A builder that abandons an encoding of more than this many bytes.
+    /// A builder that abandons an encoding of more than this many bytes. It also abandons one whose
+    /// open maps and sets have more members than a quarter of that, because each takes memory.
     pub fn with_limit(most_bytes: usize) -> Self {
         Self {
             out: Vec::new(),
@@ -160,6 +161,7 @@ impl Builder {
 
     #[inline]
     fn key(&mut self, key: &[u8], size: usize) {
+        self.is_abandoned |= self.members.len() >= self.most_bytes / 4;
         if self.takes(key.len()) {
             let start = self.out.len() as u32;
             self.members.push(Member {

@@ -100,6 +100,16 @@ fn a_set_with_equal_members_has_no_result() {
 }
 
 #[test]
+fn empty_members_of_a_set_take_bounded_memory() {
+    let mut builder = Builder::with_limit(1000);
+    for _ in 0..900 {
+        builder.set_member(b"");
+    }
+    assert_eq!(builder.members.len(), 250);
+    assert_eq!(builder.finish_value(), None);
+}
+
+#[test]
 fn parts_beyond_the_limit_take_no_memory_and_spoil_only_their_item() {
     let mut builder = Builder::with_limit(100);
     let long = "x".repeat(10_000);
