@@ -10,9 +10,9 @@ use items::{EncodedItem, KeySchema};
 use model::{Action, Condition, TableName, Write, limits};
 use serde::{Deserialize, Serialize};
 
+use crate::attribute::too_large;
 use crate::batch::{DUPLICATES, MAX_WRITES};
 use crate::json::Json;
-use crate::replace::too_large;
 use crate::{Error, attribute, job, key, member, table_name};
 
 /// A request. Nothing in it has been compared with the table yet.
@@ -60,7 +60,7 @@ impl BatchInsertItem {
         for json in listed {
             let item = attribute::parse_item(json)?;
             if item.size() > limits::MAX_ITEM_BYTES {
-                if !job::is_plain_value(json, &item) {
+                if !job::is_plain_value(&item) {
                     return Err(too_large());
                 }
                 needs_plain_table = true;

@@ -415,7 +415,7 @@ pub fn item(json: &str, table: &Table, is_wide: bool) -> Result<(Key, bytes::Byt
     let json = Json::parse_at(json.as_bytes(), Place::Item).map_err(invalid)?;
     let item = attribute::parse_item(&json).map_err(invalid)?;
     let fits_as_plain_value =
-        || table.settings.schema == KeySchema::plain() && is_plain_value(&json, &item);
+        || table.settings.schema == KeySchema::plain() && is_plain_value(&item);
     if item.size() > limits::MAX_ITEM_BYTES && !(is_wide && fits_as_plain_value()) {
         return Err(too_large());
     }
@@ -443,7 +443,7 @@ pub fn item(json: &str, table: &Table, is_wide: bool) -> Result<(Key, bytes::Byt
 }
 
 /// Whether a put of gRPC could have written the item. Such a one may have a little over 400 KB.
-pub(crate) fn is_plain_value(_: &Json<'_>, item: &EncodedItem) -> bool {
+pub(crate) fn is_plain_value(item: &EncodedItem) -> bool {
     let Some(View::B(value)) = item.get("value").map(ValueRef::view) else {
         return false;
     };

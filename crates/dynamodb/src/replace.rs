@@ -23,6 +23,7 @@ use model::{
 use serde::{Deserialize, Serialize};
 
 use self::patch::Patch;
+use crate::attribute::too_large;
 use crate::cost::Wanted;
 use crate::json::Json;
 use crate::read::GetItem;
@@ -110,10 +111,7 @@ impl ReplaceItem {
         check_member_sizes(request)?;
         let item = |name| request.get(name).map(attribute::parse_item).transpose();
         let wanted = item("Item")?;
-        let is_plain_value = request
-            .get("Item")
-            .zip(wanted.as_ref())
-            .is_some_and(|(json, it)| job::is_plain_value(json, it));
+        let is_plain_value = wanted.as_ref().is_some_and(job::is_plain_value);
         let extent = Extent::Whole {
             expected: item("ExpectedItem")?,
             is_plain_value,
@@ -290,10 +288,6 @@ impl ReplaceItem {
             issuing: self.id.map(|_| issuing),
         })
     }
-}
-
-pub(crate) fn too_large() -> Error {
-    Error::validation("Item size has exceeded the maximum allowed size")
 }
 
 /// Refuses a member with more values than an item can have, before they take memory. Each object in
