@@ -27,7 +27,6 @@ const POLL: Duration = Duration::from_millis(100);
 /// How long to wait for a new table.
 const CREATION: Duration = Duration::from_mins(1);
 
-/// The elements of a list that may be absent.
 /// Describes a table as soon as it takes items.
 pub(super) async fn describe(client: &Client, table: &str) -> Result<Value, Failure> {
     let (request, deadline) = (json!({ "TableName": table }), Instant::now() + CREATION);
