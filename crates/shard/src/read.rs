@@ -371,7 +371,8 @@ impl StateMachine {
         let content = if lsn == known {
             Content::Unchanged
         } else {
-            Content::Value(value)
+            // A response must not keep the item's whole block in memory.
+            Content::Value(Bytes::copy_from_slice(&value))
         };
         ItemState {
             content: Some(content),
