@@ -13,7 +13,6 @@
 //! | `CreateBackup` | creates a second backup |
 
 use serde::Deserialize;
-use serde::de::IgnoredAny;
 
 use crate::retry_policy::Kind;
 
@@ -23,8 +22,7 @@ use crate::retry_policy::Kind;
 /// * reads, including a `SELECT`;
 /// * writes with an identity, such as a transaction with a `ClientRequestToken`;
 /// * `BatchWriteItem`, which has no conditions and returns no items;
-/// * `BatchReplaceItem`, if it holds for each entry. An insert replaces no item, and reports one that
-///   it has written as equal.
+/// * `BatchInsertItem`, which replaces no item, and reports one that it has written as equal.
 pub fn is_repeatable(operation: &str, request: &str) -> bool {
     kind_of(operation, request.as_bytes()) != Kind::Once
 }
@@ -71,7 +69,7 @@ pub(crate) fn kind_of(operation: &str, request: &[u8]) -> Kind {
         "ExecuteStatement" if members().is_select() => Kind::Read,
 
         // These have the same effect twice, and the second answer is true too.
-        "BatchWriteItem" | "EndChanges" => Kind::Write,
+        "BatchInsertItem" | "BatchWriteItem" | "EndChanges" => Kind::Write,
 
         // The cluster recognises these by their identity.
         "ExecuteTransaction" | "TransactWriteItems" if is_token(members().client_request_token) => {
@@ -83,7 +81,6 @@ pub(crate) fn kind_of(operation: &str, request: &[u8]) -> Kind {
             Kind::Write
         }
         "PatchItem" | "ReplaceItem" => members().kind_of_replacement(),
-        "BatchReplaceItem" => members().kind_of_entries(),
 
         _ if mutant!(AnyWriteRepeated) => Kind::Write,
         _ => Kind::Once,
@@ -103,16 +100,6 @@ struct Members {
     client_token: Option<String>,
     dry_run: bool,
     request_id: RequestId,
-    entries: Vec<Entry>,
-}
-
-/// An entry of `BatchReplaceItem`.
-#[derive(Deserialize)]
-enum Entry {
-    #[serde(rename = "InsertItem")]
-    Insert(IgnoredAny),
-    #[serde(rename = "ReplaceItem", alias = "PatchItem")]
-    Replacement(Members),
 }
 
 #[derive(Default, Deserialize)]
@@ -137,19 +124,6 @@ impl Members {
         } else {
             Kind::Once
         }
-    }
-
-    /// The entry that allows the least decides.
-    fn kind_of_entries(&self) -> Kind {
-        let kind = |entry: &Entry| match entry {
-            Entry::Insert(_) => Kind::Write,
-            Entry::Replacement(members) => members.kind_of_replacement(),
-        };
-        let is_present = |wanted: &Kind| self.entries.iter().any(|it| kind(it) == *wanted);
-        let strictest = [Kind::Once, Kind::Write, Kind::Read]
-            .into_iter()
-            .find(is_present);
-        strictest.unwrap_or(Kind::Once)
     }
 }
 
@@ -179,22 +153,7 @@ mod tests {
                 Once,
             ),
             ("BatchWriteItem", "{}", Write),
-            ("BatchReplaceItem", "{}", Once),
-            (
-                "BatchReplaceItem",
-                r#"{"Entries":[{"PatchItem":{"DryRun":true}}]}"#,
-                Read,
-            ),
-            (
-                "BatchReplaceItem",
-                r#"{"Entries":[{"PatchItem":{"DryRun":true}},{"InsertItem":{}}]}"#,
-                Write,
-            ),
-            (
-                "BatchReplaceItem",
-                r#"{"Entries":[{"InsertItem":{}},{"ReplaceItem":{}}]}"#,
-                Once,
-            ),
+            ("BatchInsertItem", "{}", Write),
             ("TransactWriteItems", token, Write),
             ("TransactWriteItems", r#"{"ClientRequestToken":null}"#, Once),
             ("TransactWriteItems", r#"{"ClientToken":"a"}"#, Once),

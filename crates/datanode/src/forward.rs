@@ -9,19 +9,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::Error;
 use api::internal::operation;
+use api::{Error, internal};
 use environment::{Clock, Network};
-use model::{NodeId, Voucher};
+use model::NodeId;
 use raft::Index;
 use rpc::local::LocalNodes;
-use rpc::{Attempt, ConnectionPool, Envelope, NotSent, Outcome, Timing};
+use rpc::{ConnectionPool, NotSent, Outcome, Timing};
 use tokio::runtime::Handle;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use watchdog::tasks::spawn_owned_on;
 
 use crate::admission::overloaded;
-use crate::operation::{Reply, Request, ShardResult, Shortcut};
+use crate::operation::{Request, ShardResult, Shortcut};
 use crate::worker::no_leader;
 
 /// Forwards operations. Clones share their connections.
@@ -76,44 +76,45 @@ impl Forwarder {
         let left = deadline_millis.saturating_sub(self.clock.now().monotonic_millis);
         let deadline = Instant::now() + Duration::from_millis(left);
         let shortcut = match shortcut {
-            Some(Shortcut::Vouched(voucher)) => Some(operation::Shortcut::from(Voucher {
-                replica: voucher.replica.0,
-                term: voucher.term.0,
-                node: self.process.0,
-                incarnation: self.process.1,
-            })),
+            Some(Shortcut::Vouched(voucher)) => {
+                Some(operation::Shortcut::Voucher(internal::Voucher {
+                    replica: voucher.replica.0,
+                    term: voucher.term.0,
+                    node: self.process.0.0,
+                    incarnation: self.process.1,
+                }))
+            }
             Some(Shortcut::IfApplied(index)) => Some(operation::Shortcut::IfApplied(index.0)),
             Some(Shortcut::AtLeast(_)) | None => None,
         };
-        let envelope = Envelope {
+        let operation = internal::Operation {
             shortcut,
+            table: shard.table.0,
+            shard: shard.number,
             forwarded: true,
-            ..Envelope::to(shard)
+            kind: Some(operation.into()),
+            ..internal::Operation::default()
         };
-        match self.nodes.submit(to, envelope, &operation, deadline) {
-            Attempt::Ended(outcome) => pass_back(reply, to, write, outcome),
-            attempt @ Attempt::Running(_) => {
+        match self.nodes.submit(to, operation, deadline) {
+            Err(refused) => reply.fail(Some(to), not_sent(refused)),
+            Ok(outcome) => {
                 spawn_owned_on(runtime, async move {
-                    // Dropping the attempt cancels the operation, and the leader is notified.
+                    // Dropping `outcome` cancels the operation, and the leader is notified.
                     let outcome = tokio::select! {
                         biased;
-                        outcome = attempt.outcome_by(deadline) => outcome,
+                        outcome = timeout_at(deadline, outcome) => outcome.unwrap_or(Outcome::Lost),
                         () = reply.cancelled() => Outcome::Lost,
                     };
-                    pass_back(reply, to, write, outcome);
+                    let index = match &outcome {
+                        Outcome::Answer(answer) => Index(answer.index),
+                        Outcome::NotSent(_) | Outcome::Lost => Index(0),
+                    };
+                    let (leader, answer) = answer(to, write, outcome);
+                    reply.answer_at(leader, answer, index);
                 });
             }
         }
     }
-}
-
-fn pass_back(reply: Reply, to: NodeId, write: bool, outcome: Outcome) {
-    let index = match &outcome {
-        Outcome::Answer(answer) => Index(answer.index),
-        Outcome::NotSent(_) | Outcome::Lost => Index(0),
-    };
-    let (leader, answer) = answer(to, write, outcome);
-    reply.answer_at(leader, answer, index);
 }
 
 fn answer(to: NodeId, write: bool, outcome: Outcome) -> (Option<NodeId>, ShardResult) {
@@ -143,7 +144,7 @@ fn not_sent(refused: NotSent) -> Error {
 mod tests {
     use std::net::SocketAddr;
 
-    use api::{Reason, internal};
+    use api::Reason;
     use environment::{Incoming, Socket};
     use futures::future::BoxFuture;
     use model::{Command, Response, ShardId, TableId};
@@ -151,7 +152,7 @@ mod tests {
     use tokio::sync::{Notify, mpsc};
 
     use super::*;
-    use crate::operation::ReplySink;
+    use crate::operation::{Reply, ReplySink};
 
     /// A caller that may go away.
     struct Caller {

@@ -528,11 +528,7 @@ pub fn page(items: Result<Items, ReadError>, read: &Read) -> ShardResult {
         Read::ChangeLog { after, last } => items.change_log(*after, *last).map(Response::Changes),
         Read::Collection { key, .. } => items.collection_bytes(key).map(Response::Collection),
         Read::Commits { after } => items.commits(*after),
-        Read::Get { .. }
-        | Read::TransactGet { .. }
-        | Read::Prepared
-        | Read::Search { .. }
-        | Read::Voucher => {
+        Read::Get { .. } | Read::TransactGet { .. } | Read::Prepared | Read::Search { .. } => {
             return Err(Error::invalid("kind", "this read has no pages"));
         }
     };

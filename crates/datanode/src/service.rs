@@ -25,7 +25,7 @@ use environment::{Arrived, Clock, Demand, Network, Offload, Scheduler};
 use futures::{Stream, StreamExt};
 use locks::watch;
 use model::{CollectTree as _, NodeId, TableId};
-use rpc::local::{Answers, LocalNode, LocalStream};
+use rpc::local::{Answers, LocalNode, Operations};
 use storage::log::LogReader;
 use storage::state::StateStore;
 use tonic::{Request, Response, Status, Streaming};
@@ -207,13 +207,11 @@ impl DataNode for Service {
 }
 
 impl LocalNode for Service {
-    fn operate(&self, answers: Answers) -> Box<dyn LocalStream> {
+    fn operate(&self, answers: Answers) -> Operations {
         self.operate_directly(answers)
     }
 
     fn raft(&self, frame: PeerFrame) {
-        self.senders
-            .hear_directly(NodeId(frame.from), frame.incarnation);
         // The sender has found this node by its id, so the frame is for it.
         let _ = self.take_frame(frame);
     }

@@ -12,7 +12,6 @@
 //! | `read`, `write` | those on one item, also as parts of batches and transactions |
 //! | `page` | `Query` and `Scan` |
 //! | `batch`, `transaction` | those on several items |
-//! | `replace` | our own conditional writes, alone and in batches |
 //! | `partiql` | statements |
 //! | `search` | `SearchVectors` |
 //! | `table`, `expiry`, `tags`, `resource_policy` | those on tables and their settings, and restores |
@@ -56,7 +55,7 @@ pub mod error;
 pub mod expiry;
 mod expression;
 pub mod index;
-mod insert;
+pub mod insert;
 pub mod item_file;
 pub mod job;
 pub mod json;

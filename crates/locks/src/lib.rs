@@ -13,11 +13,12 @@ mod checked;
 #[cfg(feature = "checked")]
 pub use checked::{
     mutex::{Condvar, MappedMutexGuard, Mutex, MutexGuard},
-    rw_lock::{RwLock, RwLockReadGuard, RwLockWriteGuard},
+    rw_lock::{RwLock, RwLockReadGuard, RwLockUpgradableReadGuard, RwLockWriteGuard},
 };
 #[cfg(not(feature = "checked"))]
 pub use parking_lot::{
-    Condvar, MappedMutexGuard, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard,
+    Condvar, MappedMutexGuard, Mutex, MutexGuard, RwLock, RwLockReadGuard,
+    RwLockUpgradableReadGuard, RwLockWriteGuard,
 };
 
 #[cfg(all(feature = "watch", feature = "checked"))]

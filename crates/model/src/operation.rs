@@ -154,9 +154,6 @@ pub enum Read {
         /// How recent the result must be.
         consistency: Consistency,
     },
-    /// Asks a replica for its [`Voucher`](crate::Voucher). It is never forwarded. A node of the last
-    /// release refuses it.
-    Voucher,
 }
 
 /// Where the entries of an index are.
@@ -421,29 +418,6 @@ pub enum InvalidOperation {
 }
 
 impl Operation {
-    /// The size of its encoding, in bytes.
-    pub fn encoded_len(&self) -> usize {
-        match self {
-            Self::Read(read) => codec::encoded_len(read),
-            Self::Command(command) => command.bytes().len(),
-        }
-    }
-
-    /// The operation as a data node gets it from its own process: a copy that has passed the checks
-    /// of one from another process.
-    pub fn checked(&self) -> Result<Self, InvalidOperation> {
-        match self {
-            Self::Read(read) => {
-                read.check()?;
-                Ok(Self::Read(read.clone()))
-            }
-            // The bytes go into the log, so it is they that must be valid.
-            Self::Command(command) => {
-                EncodedCommand::decode(command.bytes().clone()).map(Self::Command)
-            }
-        }
-    }
-
     /// Whether it can change the shard. If so, the outcome is unknown when the response is lost.
     pub fn is_write(&self) -> bool {
         match self {
@@ -587,13 +561,8 @@ impl Read {
 
     /// The inverse of [`Read::encode`]. Checks all limits.
     pub fn decode(bytes: &Bytes) -> Result<Self, InvalidOperation> {
-        let read: Self = codec::decode(bytes)?;
-        read.check()?;
-        Ok(read)
-    }
-
-    fn check(&self) -> Result<(), InvalidOperation> {
-        match self {
+        let read = codec::decode(bytes)?;
+        match &read {
             Self::Get { key, .. } | Self::Collection { key, .. } => key.check()?,
             Self::TransactGet { keys } => {
                 check_count(keys.len())?;
@@ -610,10 +579,9 @@ impl Read {
             | Self::Progress { .. }
             | Self::ChangeLog { .. }
             | Self::Prepared
-            | Self::Commits { .. }
-            | Self::Voucher => {}
+            | Self::Commits { .. } => {}
         }
-        Ok(())
+        Ok(read)
     }
 
     /// How recent the result must be.
@@ -633,8 +601,7 @@ impl Read {
             Self::TransactGet { .. }
             | Self::ChangeLog { .. }
             | Self::Prepared
-            | Self::Commits { .. }
-            | Self::Voucher => Consistency::Strong,
+            | Self::Commits { .. } => Consistency::Strong,
         }
     }
 
@@ -683,8 +650,7 @@ impl Read {
             | Self::ProgressOf { .. }
             | Self::Links { .. }
             | Self::Collection { .. }
-            | Self::Prepared
-            | Self::Voucher => 0,
+            | Self::Prepared => 0,
             Self::Search { search, .. } => search.usual_bytes(),
             // Routers send many of these at once, to skip empty shards.
             Self::Scan { scan, .. } | Self::IndexScan { scan, .. }

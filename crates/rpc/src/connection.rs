@@ -5,12 +5,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::multiplexer::Multiplexer;
-use api::internal::ResultBatch;
+use api::internal::{Operation, ResultBatch};
 use arc_swap::ArcSwapOption;
 use environment::{Memory, Network, jittered};
 use futures::StreamExt as _;
 use locks::{Mutex, watch};
-use model::{Backoff, NodeId, Operation};
+use model::{Backoff, NodeId};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::Streaming;
@@ -18,11 +18,10 @@ use tracing::{debug, info, warn};
 use watchdog::tasks::{spawn_owned, surviving};
 
 use crate::connect::{Client, client_for, connected_client_for};
-use crate::direct::Direct;
 use crate::distance::RoundTrip;
-use crate::local::{LocalNode, LocalNodes};
+use crate::local::{LocalNode, LocalNodes, Operations};
 use crate::operate::{BOUNDS, Operate, count_responses};
-use crate::{Attempt, Envelope, Few, Timing};
+use crate::{Few, NotSent, Timing, Waiting};
 
 /// The connection to one node, for as long as the node is a member.
 #[derive(Debug)]
@@ -44,6 +43,14 @@ pub(crate) struct Connection {
     address: watch::Sender<String>,
     client: Mutex<Option<Client>>,
     stop: CancellationToken,
+}
+
+struct Direct(Operations);
+
+impl std::fmt::Debug for Direct {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Direct")
+    }
 }
 
 impl Connection {
@@ -113,16 +120,14 @@ impl Connection {
 
     pub(crate) fn submit(
         &self,
-        envelope: Envelope,
-        operations: &[Operation],
+        operations: Few<Operation>,
         deadline: Instant,
-    ) -> Few<Attempt> {
-        if let Some(direct) = &*self.direct.load() {
-            return direct.submit(envelope, operations, deadline);
+    ) -> Few<Result<Waiting, NotSent>> {
+        let multiplexer = &self.multiplexer;
+        match &*self.direct.load() {
+            Some(direct) => multiplexer.submit_in_own_frame(operations, deadline, &*direct.0),
+            None => multiplexer.submit_all(operations, deadline),
         }
-        let messages = operations.iter().map(|it| envelope.message(it));
-        let submitted = self.multiplexer.submit_all(messages.collect(), deadline);
-        submitted.into_iter().map(Attempt::from).collect()
     }
 
     pub(crate) fn address(&self) -> String {
@@ -226,7 +231,8 @@ impl Connection {
         }
     }
 
-    /// Lets callers hand their operations to the node. Only cancellations pass through this task.
+    /// Lets callers hand their operations to the node. Only cancellations, and what was queued
+    /// before, pass through this task.
     async fn carry_directly(
         &self,
         node: &dyn LocalNode,
@@ -234,17 +240,21 @@ impl Connection {
         timing: &Timing,
     ) -> Option<String> {
         *self.client.lock() = client_for(self.node, &self.network, address, timing).ok();
-        let direct = Arc::new(Direct::open(
-            node,
-            Arc::clone(&self.multiplexer),
-            self.memory.clone(),
-        ));
+        let (multiplexer, memory) = (Arc::clone(&self.multiplexer), self.memory.clone());
+        let operations = node.operate(Box::new(move |result| {
+            let mut results = [result];
+            if let Some(memory) = &memory {
+                count_responses(memory, &mut results);
+            }
+            multiplexer.complete(results);
+        }));
         let mut outgoing = self.multiplexer.outgoing();
         self.round_trip.set(Duration::ZERO);
         self.is_in_doubt.store(false, Ordering::Relaxed);
-        self.direct.store(Some(Arc::clone(&direct)));
+        self.direct
+            .store(Some(Arc::new(Direct(Arc::clone(&operations)))));
         while let Some(frame) = outgoing.next().await {
-            direct.take_frame(frame);
+            operations(frame);
         }
         // Only `stop` closes the multiplexer, and it ends this task.
         std::future::pending().await

@@ -281,30 +281,6 @@ catalogue! {
         needs: "a late voucher that reaches a deposed leader",
         caught_by: Test("datanode"),
     }
-    VoucherReused "voucher-reused" {
-        mistake: "A router keeps a voucher for reads that arrive later.",
-        violates: "linearizability",
-        needs: "a router beside a replica, which still asks a deposed leader",
-        caught_by: Test("router"),
-    }
-    TermPublishedLate "term-published-late" {
-        mistake: "Routers see a replica's new term only once it has applied an entry of that term.",
-        violates: "linearizability",
-        needs: "a deposed leader, and a follower that lags behind the new one",
-        caught_by: Test("datanode"),
-    }
-    AbsentReplicaVouches "absent-replica-vouches" {
-        mistake: "Routers still get the voucher of a replica that has stopped, was removed or is in quarantine.",
-        violates: "linearizability",
-        needs: "a shard that is recovered from that replica, and its old leader",
-        caught_by: Test("datanode"),
-    }
-    EndedNodeVouches "ended-node-vouches" {
-        mistake: "A stream that outlasts a node's restart within its process gets the terms of the earlier run.",
-        violates: "linearizability",
-        needs: "a storage failure, then an election, and a deposed leader",
-        caught_by: Test("datanode"),
-    }
     ReadBeforeOwnTerm "read-before-own-term" {
         mistake: "A new leader serves consistent reads before it has committed an entry of its own term.",
         violates: "linearizability",
@@ -2303,21 +2279,9 @@ catalogue! {
         caught_by: Test("router"),
     }
     InsertWithoutCondition "insert-without-condition" {
-        mistake: "`BatchReplaceItem` inserts an item whose key is taken.",
+        mistake: "`BatchInsertItem` writes an item whose key is taken.",
         violates: "an import replaces no item unasked",
         needs: "an item that the table has with other content",
-        caught_by: Test("router"),
-    }
-    FirstEntryClearsBatch "first-entry-clears-batch" {
-        mistake: "`BatchReplaceItem` judges no entry after one that policies allow.",
-        violates: "an entry needs the permissions of its single call",
-        needs: "a denied entry after an allowed one",
-        caught_by: Test("router"),
-    }
-    UnknownEntryIsUnprocessed "unknown-entry-is-unprocessed" {
-        mistake: "`BatchReplaceItem` reports an entry with an unknown outcome as unprocessed.",
-        violates: "an unprocessed entry was not written",
-        needs: "a write without an answer",
         caught_by: Test("router"),
     }
     ReplaceWithoutCondition "replace-without-condition" {
@@ -2543,6 +2507,18 @@ catalogue! {
         mistake: "A second pass that fails or gives up still makes a gap.",
         violates: "a scan returns all items of its view",
         needs: "damage, or many new keys since the first pass",
+        caught_by: Test("storage"),
+    }
+    JumpIgnoresView "jump-ignores-view" {
+        mistake: "A scan of the memtable jumps to the next key before it has found the version of its view.",
+        violates: "a scan returns all items of its view",
+        needs: "several writes of one key while a view is open",
+        caught_by: Test("storage"),
+    }
+    BackwardJumpKeepsOldVersion "backward-jump-keeps-old-version" {
+        mistake: "A backward scan of the memtable jumps to the next key from an old version.",
+        violates: "a scan returns all items of its view",
+        needs: "several writes of one key",
         caught_by: Test("storage"),
     }
     ListUnsynced "list-unsynced" {
@@ -2840,21 +2816,21 @@ catalogue! {
         caught_by: Test("storage"),
     }
     ViewLosesReplaced "view-loses-replaced" {
-        mistake: "A write frees a revision in the memtable that an open view still needs.",
+        mistake: "A write replaces a pending operation that an open view still needs.",
         violates: "a view never changes",
         needs: "a view between two writes of one key",
         caught_by: Test("storage"),
     }
-    ScanLosesReplaced "scan-loses-replaced" {
-        mistake: "A write frees a revision in the memtable that a scan without a view still needs.",
+    ScanMissesPending "scan-misses-pending" {
+        mistake: "A scan reads only the tree, although its range has pending operations.",
         violates: "a scan returns all items of its view",
-        needs: "a write of a key that a long scan has not reached",
+        needs: "a scan soon after a write",
         caught_by: Test("storage"),
     }
-    UnfinishedWriteHidesReplaced "unfinished-write-hides-replaced" {
-        mistake: "Until a write has finished, readers find no revision of the keys that it replaces.",
-        violates: "a view never changes",
-        needs: "a read between two steps of a write",
+    FlushMissesPending "flush-misses-pending" {
+        mistake: "The state store seals a memtable without the pending operations of its journal.",
+        violates: "a crash keeps all that was persisted",
+        needs: "a restart soon after a flush",
         caught_by: Test("storage"),
     }
     UncachedBlockSkipped "uncached-block-skipped" {

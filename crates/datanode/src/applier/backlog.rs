@@ -19,11 +19,10 @@
 //!
 //! A round may end between two entries of a job. An entry is atomic, so a large one is never cut.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 
 use model::{Read, ShardId};
 use raft::Entry;
-use rustc_hash::FxHashMap;
 use shard::CommandBatch;
 
 use crate::worker::ApplyJob;
@@ -42,7 +41,7 @@ pub(super) type Round = Vec<VecDeque<ApplyJob>>;
 #[derive(Default)]
 pub(super) struct Backlog {
     /// The queue of each shard that has jobs. No queue is empty.
-    queues: FxHashMap<ShardId, Queue>,
+    queues: HashMap<ShardId, Queue>,
     /// The shards that have a queue. The first has waited longest for its turn.
     order: VecDeque<ShardId>,
     /// The weight of all queues.

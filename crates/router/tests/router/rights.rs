@@ -119,10 +119,7 @@ pub fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
             Operator,
             json!({"TableName": table, "ChangesId": "01000000000000-00000000"}),
         ),
-        "BatchReplaceItem" => {
-            let entries = json!([{"InsertItem": {"Item": key}}]);
-            (Write, json!({"TableName": table, "Entries": entries}))
-        }
+        "BatchInsertItem" => (Write, json!({"TableName": table, "Items": [key]})),
         "ReplaceItem" => (
             Write,
             json!({"TableName": table, "TableId": "other", "Key": key}),

@@ -19,7 +19,6 @@ pub enum Drill {
     Stopping,
     SickDisks,
     SickStops,
-    SickFollowers,
     Widening,
 }
 

@@ -4,11 +4,10 @@
 //! ones to other tasks and threads in groups, so that one stream can use many cores.
 
 use api::Error;
-use model::{Key, Read, Response, codec};
+use model::{Key, Read, Response};
 use shard::ReadHandle;
 
 use super::Intake;
-use super::admit::Admitted;
 use crate::admission::overloaded;
 use crate::operation::{Reply, ReplySink as _, ShardResult};
 use crate::replica_readers::{self, ReplicaReaders};
@@ -66,10 +65,20 @@ fn read_page(readers: &ReplicaReaders, (reply, reader, read): (Reply, ReadHandle
 }
 
 impl Intake {
+    fn reply(&self, correlation: u64, bytes: usize) -> Result<Reply, Error> {
+        let permit = self.admission.admit(bytes)?;
+        Ok(Reply::new(
+            self.sink.clone(),
+            correlation,
+            false,
+            Some(permit),
+        ))
+    }
+
     /// Fails if the node has too many operations.
     fn prepare(&self, read: &DiskRead) -> Result<Work, Error> {
         let (correlation, reader, key) = read.clone();
-        let reply = self.reply(correlation, false, self.admission.admit(key.bytes())?);
+        let reply = self.reply(correlation, key.bytes())?;
         let readers = self.readers.clone();
         Ok(Box::new(move || {
             if let Some(reply) = if_wanted(reply) {
@@ -118,35 +127,27 @@ impl Intake {
     /// A task answers a small page. Any other gets a thread, because its size is unknown.
     pub(super) fn query(
         &self,
+        (correlation, bytes): (u64, usize),
         reader: ReadHandle,
         read: &Read,
         pages: &mut Pages,
-        wait: impl FnOnce() -> Option<u64>,
-    ) -> Result<Admitted, Error> {
+    ) -> Result<(), Error> {
         pages.count += 1;
         if pages.count > GROUP
-            && let Ok(permit) = self.admission.admit(codec::encoded_len(read))
+            && let Ok(reply) = self.reply(correlation, bytes)
         {
-            if let Some(correlation) = wait() {
-                let reply = self.reply(correlation, false, permit);
-                pages.group.push((reply, reader, read.clone()));
-            }
+            pages.group.push((reply, reader, read.clone()));
             if pages.group.len() == GROUP {
                 self.start_pages(pages);
             }
-            return Ok(Admitted::Waits);
-        }
-        if let Some(page) = small_page(&self.readers, &reader, read) {
-            return page.map(Admitted::Answered);
-        }
-        let bytes = codec::encoded_len(read) + read.page_bytes();
-        let permit = self.admission.admit(bytes)?;
-        if let Some(correlation) = wait() {
-            let reply = self.reply(correlation, false, permit);
+        } else if let Some(page) = small_page(&self.readers, &reader, read) {
+            self.sink.answer(correlation, None, page);
+        } else {
+            let reply = self.reply(correlation, bytes + read.page_bytes())?;
             let (readers, query) = (self.readers.clone(), (reply, reader, read.clone()));
             self.sink.run(Box::new(move || read_page(&readers, query)));
         }
-        Ok(Admitted::Waits)
+        Ok(())
     }
 
     pub(super) fn start_pages(&self, pages: &mut Pages) {

@@ -249,7 +249,6 @@ impl Harness {
         let Some(node) = self.nodes.get_mut(&id) else {
             return;
         };
-        node.readers.board().vouchers.publish(outputs.vouchers);
         if let Some(write) = outputs.log {
             node.write(&write.records);
             node.log.push_back(write);
@@ -496,11 +495,6 @@ impl Harness {
             Ok(other) => panic!("{other:?}"),
             Err(error) => Err(error.reason),
         }
-    }
-
-    /// What a router would get from a node's replica.
-    pub(super) fn voucher(&self, node: NodeId) -> Option<raft::Voucher> {
-        self.nodes[&node].readers.board().vouchers.get(SHARD)
     }
 
     /// Bytes of entries that wait for a node's disks.

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::Reason;
+use dynamodb::item_file;
 use dynamodb::replace::{Outcome, paths};
 use futures::future::join_all;
 use items::EncodedItem;
@@ -90,7 +91,8 @@ impl Writer<'_> {
             json!(self.target.name),
             keys.join(",")
         );
-        let read = call::Call::with_items(&self.context.client, Operation::BatchGetItem, request);
+        let request = item_file::with_exponents(request.as_bytes()).unwrap_or(request);
+        let read = call::Call::new(&self.context.client, Operation::BatchGetItem, &request);
         let batch: Batch = read
             .repeated_for(self.context.admin_timeout)
             .parsed()

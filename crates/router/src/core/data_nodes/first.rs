@@ -7,10 +7,10 @@
 
 use std::time::Duration;
 
-use api::internal::operation::Shortcut;
-use model::{Consistency, NodeId, Operation, Response, ShardId};
-use rpc::{Answer, Attempt, Envelope, Few, Outcome, Standing};
-use tokio::time::Instant;
+use api::internal::{self, operation::Shortcut};
+use model::{NodeId, Operation, Response, ShardId};
+use rpc::{Answer, Few, NotSent, Outcome, Standing, Waiting};
+use tokio::time::{Instant, timeout_at};
 
 use super::DataNodes;
 use super::choice::{Needs, Order};
@@ -32,12 +32,19 @@ pub(crate) struct Begun {
     pub(super) attempt: Attempt,
 }
 
-fn is_success(response: &Response) -> bool {
-    !matches!(response, Response::Refused(_))
+pub(super) enum Attempt {
+    Running(Waiting),
+    Ended(Outcome),
 }
 
-fn is_consistent_read(operation: &Operation) -> bool {
-    matches!(operation, Operation::Read(read) if read.consistency() == Consistency::Strong)
+impl From<Result<Waiting, NotSent>> for Attempt {
+    fn from(submitted: Result<Waiting, NotSent>) -> Self {
+        submitted.map_or_else(|it| Self::Ended(Outcome::NotSent(it)), Self::Running)
+    }
+}
+
+fn is_success(response: &Response) -> bool {
+    !matches!(response, Response::Refused(_))
 }
 
 pub(super) fn command_bytes(operation: &Operation) -> usize {
@@ -61,27 +68,27 @@ impl DataNodes {
             return Few::new();
         };
         let mut order = self.in_order(place, sample, needs, at);
-        let mut shortcut = self.shortcut(shard, &mut order, needs, at);
+        let shortcut = self.shortcut(shard, &mut order, needs, at);
         let hopeful = order.first().filter(|it| !it.is_suspect && at < deadline);
         let Some(&Standing { node, .. }) = hopeful else {
             return operations.iter().map(|_| First::Open(None)).collect();
         };
-        if shortcut.is_none() && is_consistent_read(sample) {
-            let voucher = self.voucher(shard, &order, at, deadline).await;
-            shortcut = voucher.map(Shortcut::from);
-        }
-        let envelope = Envelope {
+        let messages = operations.iter().map(|it| internal::Operation {
             shortcut,
-            ..self.envelope(shard)
-        };
-        let attempts = self.pool.submit_all(node, envelope, operations, deadline);
+            ..self.message(shard, it)
+        });
+        let submitted = self.pool.submit_all(node, messages.collect(), deadline);
         let bytes = operations.iter().map(command_bytes).sum();
         let limits = self.limits(&order, (sample, bytes), deadline - at);
         let mut until = Some(at + limits.next_attempt(Duration::ZERO, limits.attempt_timeout));
         let mut firsts = Few::with_capacity(operations.len());
-        for mut attempt in attempts {
-            if let Some(until) = until {
-                attempt.wait_until(until).await;
+        for submitted in submitted {
+            let mut attempt = Attempt::from(submitted);
+            // The timer only starts if the answer is not there yet.
+            if let (Attempt::Running(waiting), Some(until)) = (&mut attempt, until)
+                && let Ok(outcome) = timeout_at(until, waiting).await
+            {
+                attempt = Attempt::Ended(outcome);
             }
             if let Attempt::Ended(Outcome::Answer(answer)) = &attempt
                 && answer.result.as_ref().is_ok_and(is_success)
@@ -143,15 +150,17 @@ mod tests {
     use std::sync::Arc;
 
     use api::internal::PeerFrame;
-    use api::{Error, Reason};
+    use api::{Error, Reason, convert};
+    use environment::{Environment, Scheduler};
     use locks::Mutex;
     use model::Command;
-    use rpc::local::{Answers, Caller, LocalNode, LocalStream};
+    use rpc::ConnectionPool;
+    use rpc::local::{Answers, LocalNode, LocalNodes, Operations};
 
     use super::*;
-    use crate::core::data_nodes::mocked;
     use crate::core::data_nodes::policy::AfterSplit;
     use crate::core::data_nodes::run::{End, Request, Reread};
+    use crate::core::timing::Timing;
 
     const NODE: NodeId = NodeId(1);
 
@@ -161,26 +170,20 @@ mod tests {
     struct Node(Arc<Mutex<Script>>);
 
     impl LocalNode for Node {
-        fn operate(&self, _: Answers) -> Box<dyn LocalStream> {
-            Box::new(Self(Arc::clone(&self.0)))
+        fn operate(&self, answers: Answers) -> Operations {
+            let script = Arc::clone(&self.0);
+            Arc::new(move |frame| {
+                let (results, frames) = &mut *script.lock();
+                frames.extend(Some(frame.operations.len()).filter(|it| *it > 0));
+                for operation in frame.operations {
+                    if let Some(result) = results.pop_front().unwrap() {
+                        answers(convert::result_message(operation.correlation, None, result));
+                    }
+                }
+            })
         }
 
         fn raft(&self, _: PeerFrame) {}
-    }
-
-    impl LocalStream for Node {
-        fn take(&self, _: Envelope, operations: &[Operation], _: u32, caller: &mut dyn Caller) {
-            let (results, frames) = &mut *self.0.lock();
-            frames.push(operations.len());
-            for operation in operations {
-                match results.pop_front().unwrap() {
-                    Some(result) => caller.answer(Answer::new(result)),
-                    None => assert!(caller.wait(operation).is_some()),
-                }
-            }
-        }
-
-        fn cancel(&self, _: Vec<u64>) {}
     }
 
     /// Sends three writes together, and lets the open ones resume. Returns their results, and the
@@ -189,8 +192,22 @@ mod tests {
     async fn write_three(
         answers: Vec<Option<Result<Response, Error>>>,
     ) -> (Vec<Result<Response, Reason>>, Vec<usize>) {
-        let script = Arc::new(Mutex::new((answers.into(), Vec::new())));
-        let (nodes, _offers) = mocked::connect(&[NODE], |_| Node(Arc::clone(&script))).await;
+        let (local, script) = (
+            LocalNodes::default(),
+            Arc::new(Mutex::new((answers.into(), Vec::new()))),
+        );
+        let _offer = local.offer(
+            NODE,
+            "here:1".to_owned(),
+            Arc::new(Node(Arc::clone(&script))),
+        );
+        let pool = ConnectionPool::new(Environment::default().network, rpc::Timing::default());
+        let pool = pool.with_local(local);
+        pool.set_members([(NODE, "here:1")].into_iter());
+        while !(pool.standings(&[NODE], Instant::now(), Duration::MAX)).all(|it| it.is_local) {
+            tokio::task::yield_now().await;
+        }
+        let nodes = DataNodes::new(pool, Scheduler::default(), &Timing::default());
         let (shard, deadline) = (ShardId::new(1, 0), Instant::now() + Duration::from_secs(5));
         let write = |key: &'static str| {
             let key = model::Key::new(key.into()).unwrap();

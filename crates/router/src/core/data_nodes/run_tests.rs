@@ -3,14 +3,16 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
-use api::internal::PeerFrame;
+use api::convert::result_message;
+use environment::{Environment, Scheduler};
 use futures::future::join_all;
 use locks::Mutex;
 use model::{Command, Consistency, IndexWrite, Key, Read, Upkeep};
-use rpc::local::{Answers, Caller, LocalNode, LocalStream};
+use rpc::ConnectionPool;
+use rpc::local::{Answers, LocalNode, LocalNodes, Operations};
 
 use super::*;
-use crate::core::data_nodes::mocked;
+use crate::core::timing::Timing;
 
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 const MILLI: Duration = Duration::from_millis(1);
@@ -19,65 +21,44 @@ const MILLI: Duration = Duration::from_millis(1);
 type Speed = fn(NodeId, u64) -> Option<Duration>;
 
 /// Executes one operation after the other, and counts them.
-#[derive(Clone)]
-struct Node {
-    id: NodeId,
-    speed: Speed,
-    received: Arc<AtomicU32>,
-}
-
-struct Stream {
-    node: Node,
-    answers: Arc<Answers>,
-    busy_until: Mutex<Instant>,
-}
+struct Node(NodeId, Speed, Arc<AtomicU32>);
 
 impl LocalNode for Node {
-    fn operate(&self, answers: Answers) -> Box<dyn LocalStream> {
-        Box::new(Stream {
-            node: self.clone(),
-            answers: Arc::new(answers),
-            busy_until: Mutex::new(Instant::now()),
+    fn operate(&self, answers: Answers) -> Operations {
+        let (node, speed, received) = (self.0, self.1, Arc::clone(&self.2));
+        let (answers, busy_until) = (Arc::new(answers), Mutex::new(Instant::now()));
+        Arc::new(move |frame| {
+            for number in frame.operations.iter().map(|it| it.correlation) {
+                received.fetch_add(1, Relaxed);
+                let Some(time) = speed(node, number) else {
+                    continue;
+                };
+                let end = Instant::now().max(*busy_until.lock()) + time;
+                *busy_until.lock() = end;
+                let answers = Arc::clone(&answers);
+                tokio::spawn(async move {
+                    sleep_until(end).await;
+                    answers(result_message(number, None, Ok(Response::Item(None))));
+                });
+            }
         })
     }
 
-    fn raft(&self, _: PeerFrame) {}
-}
-
-impl LocalStream for Stream {
-    fn take(&self, _: Envelope, operations: &[Operation], _: u32, caller: &mut dyn Caller) {
-        for operation in operations {
-            if *operation == Operation::Read(Read::Voucher) {
-                caller.answer(Answer::new(Err(Error::invalid("kind", "no voucher"))));
-                continue;
-            }
-            let number = caller.wait(operation).unwrap();
-            self.node.received.fetch_add(1, Relaxed);
-            let Some(time) = (self.node.speed)(self.node.id, number) else {
-                continue;
-            };
-            let end = Instant::now().max(*self.busy_until.lock()) + time;
-            *self.busy_until.lock() = end;
-            let answers = Arc::clone(&self.answers);
-            tokio::spawn(async move {
-                sleep_until(end).await;
-                answers(number, Answer::new(Ok(Response::Item(None))));
-            });
-        }
-    }
-
-    fn cancel(&self, _: Vec<u64>) {}
+    fn raft(&self, _: internal::PeerFrame) {}
 }
 
 /// Each client sends the operation 20 times. Returns the number of repeats, and the longest request.
 async fn load(speed: Speed, clients: u32, operation: Operation) -> (u32, Duration) {
-    let received = Arc::<AtomicU32>::default();
-    let node = |id| Node {
-        id,
-        speed,
-        received: Arc::clone(&received),
-    };
-    let (nodes, _offers) = mocked::connect(&NODES, node).await;
+    let (local, received) = (LocalNodes::default(), Arc::<AtomicU32>::default());
+    let node = |it| Arc::new(Node(it, speed, Arc::clone(&received)));
+    let _offers = NODES.map(|it| local.offer(it, "here:1".to_owned(), node(it)));
+    let pool = ConnectionPool::new(Environment::default().network, rpc::Timing::default());
+    let pool = pool.with_local(local);
+    pool.set_members(NODES.into_iter().map(|it| (it, "here:1")));
+    while !(pool.standings(&NODES, Instant::now(), Duration::MAX)).all(|it| it.is_local) {
+        tokio::task::yield_now().await;
+    }
+    let nodes = DataNodes::new(pool, Scheduler::default(), &Timing::default());
     let client = async |_| {
         let mut longest = Duration::ZERO;
         for _ in 0..20 {

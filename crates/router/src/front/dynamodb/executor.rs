@@ -5,6 +5,7 @@
 
 mod batch;
 mod cost;
+mod insert;
 mod page;
 mod replace;
 mod transaction;

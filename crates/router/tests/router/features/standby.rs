@@ -80,10 +80,7 @@ async fn every_write_is_refused_as_a_whole_and_all_else_goes_on() {
             "ExecuteTransaction",
             json!({"TransactStatements": [statement]}),
         ),
-        (
-            "BatchReplaceItem",
-            json!({"Entries": [{"InsertItem": {"Item": item("p=new s=a")}}, {"ReplaceItem": replace}]}),
-        ),
+        ("BatchInsertItem", json!({"Items": [item("p=new s=a")]})),
         ("ReplaceItem", replace.clone()),
         ("PatchItem", merged(replace, &json!({"Paths": ["v"]}))),
     ] {

@@ -54,6 +54,7 @@ impl LsmView {
 
     /// See [`Version::sources`]. They don't keep the view open. The range must not be empty.
     fn sources(&self, range: &KeyRange, is_backward: bool) -> (Vec<format::Entries<'static>>, u64) {
+        self.shared.move_pending_in(range);
         self.version
             .sources(&drops::shared(range), self.seqno, is_backward, self.reach)
     }
@@ -133,7 +134,8 @@ impl LsmView {
 
     /// A get that does not count as a look-up in the metrics.
     fn get_uncounted(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.version.get(key, self.seqno, self.reach)
+        let pending = self.shared.pending.get(key, self.seqno);
+        pending.map_or_else(|| self.version.get(key, self.seqno, self.reach), Ok)
     }
 }
 

@@ -26,7 +26,6 @@ pub(super) struct Start<'a> {
     /// The wanted attributes, or only the key's if the line deletes its item.
     wanted_values: Attributes,
     present: Option<&'a EncodedItem>,
-    present_values: Option<Attributes>,
     comparison: Comparison,
     /// The start for the whole item. It equals `wanted` until an image differs.
     whole: Option<EncodedItem>,
@@ -50,7 +49,6 @@ impl<'a> Start<'a> {
             by_path: wanted_values.clone(),
             wanted_values,
             present,
-            present_values: present.map(EncodedItem::decode),
             comparison,
             whole: wanted.cloned(),
             has_gap: false,
@@ -66,9 +64,14 @@ impl<'a> Start<'a> {
         if image == self.present || self.whole == self.wanted {
             self.whole = image.cloned();
         }
-        if let (Some(image), Some(present)) = (image, &self.present_values) {
+        if let (Some(image), Some(present)) = (image, self.present) {
             let wanted = &self.wanted_values;
-            merge(&mut self.by_path, &image.decode(), wanted, present);
+            merge(
+                &mut self.by_path,
+                &image.decode(),
+                wanted,
+                &present.decode(),
+            );
         }
     }
 
