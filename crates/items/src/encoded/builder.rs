@@ -20,7 +20,7 @@ use super::layout::{self, read_bytes};
 use super::{Encoded, EncodedItem, ValueRef};
 use crate::{Kind, Number};
 
-/// See the [module](self). It can build several items, one after the other.
+/// Encodes items or a value from their parts. It can build several items, one after the other.
 #[derive(Debug)]
 pub struct Builder {
     out: Vec<u8>,
