@@ -296,7 +296,8 @@ fn check_scope(scope: &str, day: &str, service: &str) -> Result<(), Error> {
 }
 
 fn check_signed_headers(signed_headers: &str, headers: &HeaderMap) -> Result<(), Error> {
-    let (mut has_host, mut has_target) = (false, false);
+    let mut has_host = false;
+    let mut has_target = false;
     // SDKs sort the names, and write them in lower case. Then none can be repeated.
     let mut is_ascending = !has_capitals(signed_headers);
     let mut previous = None;

@@ -43,7 +43,8 @@ pub(crate) fn format(seconds: u64, [dash, colon]: [&str; 2], end: &str) -> Strin
 pub(crate) fn digits(seconds: u64) -> u64 {
     let time = calendar(seconds);
     let year = u64::from(time.year().unsigned_abs());
-    let (month, day) = (time.month(), time.day());
+    let month = time.month();
+    let day = time.day();
     let parts = [month, day, time.hour(), time.minute(), time.second()];
     let append = |digits, part| 100 * digits + u64::from(part);
     parts.into_iter().fold(year, append)

@@ -145,7 +145,8 @@ fn published_examples() {
             "{ALGORITHM}\n20150830T123600Z\n{scope}\n{}",
             hash(&canonical).escape_ascii()
         );
-        let (key, signature) = (signing_key(SECRET, scope), decode_hex(signature).unwrap());
+        let key = signing_key(SECRET, scope);
+        let signature = decode_hex(signature).unwrap();
         let verified = hmac::verify(&key, signed.as_bytes(), &signature);
         assert!(verified.is_ok(), "{}", String::from_utf8_lossy(&canonical));
     };

@@ -197,7 +197,9 @@ async fn serve_connection(client: Client, socket: Socket, stop: CancellationToke
 }
 
 async fn respond(client: &Client, request: Request<Body>) -> HttpResponse {
-    let (service, options, peer) = (&client.service, &client.options, &client.peer);
+    let service = &client.service;
+    let options = &client.options;
+    let peer = &client.peer;
     let (parts, body) = request.into_parts();
     let head = Head::read(&parts);
     if interface::is_addressed(&head) {
@@ -410,7 +412,9 @@ fn preflight(head: &Head<'_>, is_lambda: bool) -> HttpResponse {
 
 /// Executes an operation. `None` if its body is too long.
 async fn post(client: &Client, parts: &Head<'_>, body: Body, id: &HttpRequestId) -> Option<Answer> {
-    let (service, peer, held) = (&client.service, &client.peer, client.hold());
+    let service = &client.service;
+    let peer = &client.peer;
+    let held = client.hold();
     let mut exchange = Exchange {
         id: *id,
         ending: Ending::default(),
@@ -473,7 +477,9 @@ impl Answer {
 
 /// Executes one of Lambda's calls.
 async fn call_lambda(client: &Client, parts: &Head<'_>, body: Body) -> HttpResponse {
-    let (service, peer, held) = (&client.service, &client.peer, client.hold());
+    let service = &client.service;
+    let peer = &client.peer;
+    let held = client.hold();
     let result = if service.database.admits(peer) {
         match read(body, &held).await {
             Ok(body) => {
@@ -515,7 +521,9 @@ async fn call_sts(
     body: Body,
     id: &HttpRequestId,
 ) -> HttpResponse {
-    let (service, peer, held) = (&client.service, &client.peer, client.hold());
+    let service = &client.service;
+    let peer = &client.peer;
+    let held = client.hold();
     let id = String::from_utf8_lossy(id);
     let xml = |result: Result<String, Fault>| {
         let mut response = match result {
@@ -557,7 +565,9 @@ async fn call_sts(
 
 /// Executes a control for tests.
 async fn control(client: &Client, parts: &Head<'_>, body: Body) -> HttpResponse {
-    let (service, peer, held) = (&client.service, &client.peer, client.hold());
+    let service = &client.service;
+    let peer = &client.peer;
+    let held = client.hold();
     let source = interface::check_source(&client.options, service.has_keys(), parts);
     let page = parts.headers.origin.value().filter(|_| source.is_ok());
     let body = async {
