@@ -15,13 +15,13 @@ use environment::{Clock, Network};
 use model::NodeId;
 use raft::Index;
 use rpc::local::LocalNodes;
-use rpc::{ConnectionPool, NotSent, Outcome, Timing};
+use rpc::{Attempt, ConnectionPool, Envelope, NotSent, Outcome, Timing};
 use tokio::runtime::Handle;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 use watchdog::tasks::spawn_owned_on;
 
 use crate::admission::overloaded;
-use crate::operation::{Request, ShardResult, Shortcut};
+use crate::operation::{Reply, Request, ShardResult, Shortcut};
 use crate::worker::no_leader;
 
 /// Forwards operations. Clones share their connections.
@@ -87,34 +87,35 @@ impl Forwarder {
             Some(Shortcut::IfApplied(index)) => Some(operation::Shortcut::IfApplied(index.0)),
             Some(Shortcut::AtLeast(_)) | None => None,
         };
-        let operation = internal::Operation {
+        let envelope = Envelope {
             shortcut,
-            table: shard.table.0,
-            shard: shard.number,
             forwarded: true,
-            kind: Some(operation.into()),
-            ..internal::Operation::default()
+            ..Envelope::to(shard)
         };
-        match self.nodes.submit(to, operation, deadline) {
-            Err(refused) => reply.fail(Some(to), not_sent(refused)),
-            Ok(outcome) => {
+        match self.nodes.submit(to, envelope, &operation, deadline) {
+            Attempt::Ended(outcome) => pass_back(reply, to, write, outcome),
+            attempt @ Attempt::Running(_) => {
                 spawn_owned_on(runtime, async move {
-                    // Dropping `outcome` cancels the operation, and the leader is notified.
+                    // Dropping the attempt cancels the operation, and the leader is notified.
                     let outcome = tokio::select! {
                         biased;
-                        outcome = timeout_at(deadline, outcome) => outcome.unwrap_or(Outcome::Lost),
+                        outcome = attempt.outcome_by(deadline) => outcome,
                         () = reply.cancelled() => Outcome::Lost,
                     };
-                    let index = match &outcome {
-                        Outcome::Answer(answer) => Index(answer.index),
-                        Outcome::NotSent(_) | Outcome::Lost => Index(0),
-                    };
-                    let (leader, answer) = answer(to, write, outcome);
-                    reply.answer_at(leader, answer, index);
+                    pass_back(reply, to, write, outcome);
                 });
             }
         }
     }
+}
+
+fn pass_back(reply: Reply, to: NodeId, write: bool, outcome: Outcome) {
+    let index = match &outcome {
+        Outcome::Answer(answer) => Index(answer.index),
+        Outcome::NotSent(_) | Outcome::Lost => Index(0),
+    };
+    let (leader, answer) = answer(to, write, outcome);
+    reply.answer_at(leader, answer, index);
 }
 
 fn answer(to: NodeId, write: bool, outcome: Outcome) -> (Option<NodeId>, ShardResult) {
@@ -152,7 +153,7 @@ mod tests {
     use tokio::sync::{Notify, mpsc};
 
     use super::*;
-    use crate::operation::{Reply, ReplySink};
+    use crate::operation::ReplySink;
 
     /// A caller that may go away.
     struct Caller {

@@ -25,7 +25,7 @@ use environment::{Arrived, Clock, Demand, Network, Offload, Scheduler};
 use futures::{Stream, StreamExt};
 use locks::watch;
 use model::{CollectTree as _, NodeId, TableId};
-use rpc::local::{Answers, LocalNode, Operations};
+use rpc::local::{Answers, LocalNode, LocalStream};
 use storage::log::LogReader;
 use storage::state::StateStore;
 use tonic::{Request, Response, Status, Streaming};
@@ -207,7 +207,7 @@ impl DataNode for Service {
 }
 
 impl LocalNode for Service {
-    fn operate(&self, answers: Answers) -> Operations {
+    fn operate(&self, answers: Answers) -> Box<dyn LocalStream> {
         self.operate_directly(answers)
     }
 

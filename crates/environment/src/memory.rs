@@ -66,12 +66,23 @@ impl Memory {
 
     /// Counts a value as long as it is referenced. Returns `None` if the limit is reached.
     pub fn keep(self: &Arc<Self>, value: Bytes) -> Option<Bytes> {
-        if value.len() < LEAST_COUNTED_BYTES {
+        let bytes = value.len();
+        self.keep_for(value, bytes)
+    }
+
+    /// The same for a value that stands for others too, which have so many bytes together.
+    pub fn keep_for(self: &Arc<Self>, value: Bytes, bytes: usize) -> Option<Bytes> {
+        if !Self::counts(bytes) {
             return Some(value);
         }
         let held = Held::new(Arc::clone(self), Arc::default());
-        held.grow(value.len())
+        held.grow(bytes)
             .then(|| Bytes::from_owner(Kept { value, _held: held }))
+    }
+
+    /// Whether a value of this size is large enough to be counted.
+    pub fn counts(bytes: usize) -> bool {
+        bytes >= LEAST_COUNTED_BYTES
     }
 }
 

@@ -418,6 +418,29 @@ pub enum InvalidOperation {
 }
 
 impl Operation {
+    /// The size of its encoding, in bytes.
+    pub fn encoded_len(&self) -> usize {
+        match self {
+            Self::Read(read) => codec::encoded_len(read),
+            Self::Command(command) => command.bytes().len(),
+        }
+    }
+
+    /// The operation as a data node gets it from its own process: a copy that has passed the checks
+    /// of one from another process.
+    pub fn checked(&self) -> Result<Self, InvalidOperation> {
+        match self {
+            Self::Read(read) => {
+                read.check()?;
+                Ok(Self::Read(read.clone()))
+            }
+            // The bytes go into the log, so it is they that must be valid.
+            Self::Command(command) => {
+                EncodedCommand::decode(command.bytes().clone()).map(Self::Command)
+            }
+        }
+    }
+
     /// Whether it can change the shard. If so, the outcome is unknown when the response is lost.
     pub fn is_write(&self) -> bool {
         match self {
@@ -561,8 +584,13 @@ impl Read {
 
     /// The inverse of [`Read::encode`]. Checks all limits.
     pub fn decode(bytes: &Bytes) -> Result<Self, InvalidOperation> {
-        let read = codec::decode(bytes)?;
-        match &read {
+        let read: Self = codec::decode(bytes)?;
+        read.check()?;
+        Ok(read)
+    }
+
+    fn check(&self) -> Result<(), InvalidOperation> {
+        match self {
             Self::Get { key, .. } | Self::Collection { key, .. } => key.check()?,
             Self::TransactGet { keys } => {
                 check_count(keys.len())?;
@@ -581,7 +609,7 @@ impl Read {
             | Self::Prepared
             | Self::Commits { .. } => {}
         }
-        Ok(read)
+        Ok(())
     }
 
     /// How recent the result must be.

@@ -18,6 +18,27 @@ pub struct Answer {
     pub index: u64,
 }
 
+impl Answer {
+    /// An answer that has only a result.
+    pub fn new(result: Result<Response, Error>) -> Self {
+        Self {
+            leader: None,
+            result,
+            demand: Demand::default(),
+            index: 0,
+        }
+    }
+
+    /// The message for another process.
+    pub fn into_message(self, correlation: u64) -> internal::OperationResult {
+        internal::OperationResult {
+            demand: self.demand.0,
+            index: self.index,
+            ..convert::result_message(correlation, self.leader, self.result)
+        }
+    }
+}
+
 impl From<internal::OperationResult> for Answer {
     fn from(result: internal::OperationResult) -> Self {
         Self {

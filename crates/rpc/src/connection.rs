@@ -5,12 +5,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::multiplexer::Multiplexer;
-use api::internal::{Operation, ResultBatch};
+use api::internal::ResultBatch;
 use arc_swap::ArcSwapOption;
 use environment::{Memory, Network, jittered};
 use futures::StreamExt as _;
 use locks::{Mutex, watch};
-use model::{Backoff, NodeId};
+use model::{Backoff, NodeId, Operation};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::Streaming;
@@ -18,10 +18,11 @@ use tracing::{debug, info, warn};
 use watchdog::tasks::{spawn_owned, surviving};
 
 use crate::connect::{Client, client_for, connected_client_for};
+use crate::direct::Direct;
 use crate::distance::RoundTrip;
-use crate::local::{LocalNode, LocalNodes, Operations};
+use crate::local::{LocalNode, LocalNodes};
 use crate::operate::{BOUNDS, Operate, count_responses};
-use crate::{Few, NotSent, Timing, Waiting};
+use crate::{Attempt, Envelope, Few, Timing};
 
 /// The connection to one node, for as long as the node is a member.
 #[derive(Debug)]
@@ -43,14 +44,6 @@ pub(crate) struct Connection {
     address: watch::Sender<String>,
     client: Mutex<Option<Client>>,
     stop: CancellationToken,
-}
-
-struct Direct(Operations);
-
-impl std::fmt::Debug for Direct {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Direct")
-    }
 }
 
 impl Connection {
@@ -120,14 +113,16 @@ impl Connection {
 
     pub(crate) fn submit(
         &self,
-        operations: Few<Operation>,
+        envelope: Envelope,
+        operations: &[Operation],
         deadline: Instant,
-    ) -> Few<Result<Waiting, NotSent>> {
-        let multiplexer = &self.multiplexer;
-        match &*self.direct.load() {
-            Some(direct) => multiplexer.submit_in_own_frame(operations, deadline, &*direct.0),
-            None => multiplexer.submit_all(operations, deadline),
+    ) -> Few<Attempt> {
+        if let Some(direct) = &*self.direct.load() {
+            return direct.submit(envelope, operations, deadline);
         }
+        let messages = operations.iter().map(|it| envelope.message(it));
+        let submitted = self.multiplexer.submit_all(messages.collect(), deadline);
+        submitted.into_iter().map(Attempt::from).collect()
     }
 
     pub(crate) fn address(&self) -> String {
@@ -231,8 +226,7 @@ impl Connection {
         }
     }
 
-    /// Lets callers hand their operations to the node. Only cancellations, and what was queued
-    /// before, pass through this task.
+    /// Lets callers hand their operations to the node. Only cancellations pass through this task.
     async fn carry_directly(
         &self,
         node: &dyn LocalNode,
@@ -240,21 +234,17 @@ impl Connection {
         timing: &Timing,
     ) -> Option<String> {
         *self.client.lock() = client_for(self.node, &self.network, address, timing).ok();
-        let (multiplexer, memory) = (Arc::clone(&self.multiplexer), self.memory.clone());
-        let operations = node.operate(Box::new(move |result| {
-            let mut results = [result];
-            if let Some(memory) = &memory {
-                count_responses(memory, &mut results);
-            }
-            multiplexer.complete(results);
-        }));
+        let direct = Arc::new(Direct::open(
+            node,
+            Arc::clone(&self.multiplexer),
+            self.memory.clone(),
+        ));
         let mut outgoing = self.multiplexer.outgoing();
         self.round_trip.set(Duration::ZERO);
         self.is_in_doubt.store(false, Ordering::Relaxed);
-        self.direct
-            .store(Some(Arc::new(Direct(Arc::clone(&operations)))));
+        self.direct.store(Some(Arc::clone(&direct)));
         while let Some(frame) = outgoing.next().await {
-            operations(frame);
+            direct.take_frame(frame);
         }
         // Only `stop` closes the multiplexer, and it ends this task.
         std::future::pending().await

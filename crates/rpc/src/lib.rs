@@ -7,7 +7,7 @@
 //! * [`local`] replaces that connection by direct calls if the node is in the same process.
 //! * [`recipient`] ends a connection that has reached another node.
 //!
-//! Dropping an operation's [`Waiting`] cancels the operation. If it was not sent yet, it is never
+//! Dropping an operation's [`Attempt`] cancels the operation. If it was not sent yet, it is never
 //! sent. Otherwise the data node is notified, and drops the operation unless it has started it. A
 //! proposed write can't be cancelled. A cancelled operation counts towards the limits until its
 //! answer arrives or the connection ends.
@@ -22,11 +22,14 @@
 mod mutant;
 
 mod answer;
+mod attempt;
 #[doc(hidden)]
 pub mod bench_support;
 mod connect;
 mod connection;
+mod direct;
 mod distance;
+mod envelope;
 pub mod hooks;
 pub mod local;
 pub mod multiplexer;
@@ -36,8 +39,10 @@ pub mod recipient;
 mod timing;
 
 pub use answer::{Answer, Outcome};
+pub use attempt::Attempt;
 pub use connect::{Client, channel, client_for, client_of, connect, server_of};
 pub use distance::DISTANT;
+pub use envelope::Envelope;
 pub use multiplexer::NotSent;
 pub use pool::{ConnectionPool, Standing};
 pub use timing::Timing;

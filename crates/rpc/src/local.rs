@@ -1,30 +1,55 @@
 //! Direct calls to the data nodes of this process.
 //!
-//! Operations and Raft's messages skip gRPC and the socket. They are the same messages, with the same
-//! limits and outcomes, and the caller's thread hands them to the node. Rare calls, such as those
-//! for snapshots, still use the node's port.
+//! Operations and their answers are not encoded, and Raft's messages skip gRPC and the socket. They
+//! have the same limits and outcomes, and the caller's thread hands them to the node. Rare calls,
+//! such as those for snapshots, still use the node's port.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use api::internal::{OperationBatch, OperationResult, PeerFrame};
+use api::internal::PeerFrame;
 use locks::watch;
-use model::NodeId;
+use model::{NodeId, Operation};
 
-/// Gets the answers of a stream, on any thread. It must not block.
-pub type Answers = Box<dyn Fn(OperationResult) + Send + Sync>;
-/// Takes the frames of a stream, and never blocks.
-pub type Operations = Arc<dyn Fn(OperationBatch) + Send + Sync>;
+use crate::{Answer, Envelope};
+
+/// Gets the answers of a stream with their correlation ids, on any thread. It must not block.
+pub type Answers = Box<dyn Fn(u64, Answer) + Send + Sync>;
 
 /// A running data node. Its callers must hold no lock that an answer needs, because the node may
 /// answer during the call.
 pub trait LocalNode: Send + Sync {
     /// Opens a stream like `DataNode.Operate`. Must be called within a runtime.
-    fn operate(&self, answers: Answers) -> Operations;
+    fn operate(&self, answers: Answers) -> Box<dyn LocalStream>;
 
     /// Takes a frame like `DataNode.Raft`.
     fn raft(&self, frame: PeerFrame);
+}
+
+/// The node's half of a stream. No method blocks.
+pub trait LocalStream: Send + Sync {
+    /// Takes operations. For each one, in their order, it calls one of the caller's methods.
+    fn take(
+        &self,
+        envelope: Envelope,
+        operations: &[Operation],
+        timeout_millis: u32,
+        caller: &mut dyn Caller,
+    );
+
+    /// The callers of these waiting operations have given up. They still get answers.
+    fn cancel(&self, correlations: Vec<u64>);
+}
+
+/// Learns what becomes of the operations that a [`LocalStream`] takes.
+pub trait Caller {
+    /// The node has the answer at once.
+    fn answer(&mut self, answer: Answer);
+
+    /// The operation must wait. Returns the correlation id with which the stream's [`Answers`] expect
+    /// its answer. `None` if too many wait already: the node then drops the operation.
+    fn wait(&mut self, operation: &Operation) -> Option<u64>;
 }
 
 /// The nodes with their advertised addresses.

@@ -179,36 +179,19 @@ impl<P: Protocol> Multiplexer<P> {
         Ok(Waiting::new(outcome, correlation, Arc::clone(self)))
     }
 
-    /// Like [`submit_all`](Self::submit_all), for a caller that delivers the frame itself. The frame
-    /// has the accepted operations.
-    pub fn submit_in_own_frame(
+    /// Counts an operation of this size as in flight, or refuses it. The caller delivers it itself.
+    pub(crate) fn begin(
         self: &Arc<Self>,
-        operations: Few<P::Operation>,
-        deadline: Instant,
-        deliver: impl FnOnce(P::Frame),
-    ) -> Few<Result<Waiting<P>, NotSent>> {
-        let now = Instant::now();
-        let timeout_millis = millis_left(deadline, now).ok_or(NotSent::TooLate);
-        let mut accepted = Vec::with_capacity(operations.len());
+        bytes: usize,
+        now: Instant,
+    ) -> Result<Waiting<P>, NotSent> {
         let mut state = self.state.lock();
-        let send = |mut operation: P::Operation| {
-            let timeout_millis = timeout_millis?;
-            let bytes = P::bytes(&operation);
-            let correlation = state.accept(bytes, self.bounds)?;
-            let (reply, outcome) = oneshot::channel();
-            let entry = InFlight { bytes, reply };
-            state.in_flight.insert(correlation, entry);
-            state.silent_since.get_or_insert(now);
-            P::stamp(&mut operation, correlation, timeout_millis);
-            accepted.push(operation);
-            Ok(Waiting::new(outcome, correlation, Arc::clone(self)))
-        };
-        let submitted = operations.into_iter().map(send).collect();
-        drop(state);
-        if !accepted.is_empty() {
-            deliver(P::frame(accepted, Vec::new()));
-        }
-        submitted
+        let correlation = state.accept(bytes, self.bounds)?;
+        let (reply, outcome) = oneshot::channel();
+        let entry = InFlight { bytes, reply };
+        state.in_flight.insert(correlation, entry);
+        state.silent_since.get_or_insert(now);
+        Ok(Waiting::new(outcome, correlation, Arc::clone(self)))
     }
 
     /// Called when the operation's receiver is closed. If the operation is in flight, the next
@@ -231,8 +214,9 @@ impl<P: Protocol> Multiplexer<P> {
                 .is_some_and(|since| now.saturating_duration_since(since) >= patience)
     }
 
-    /// Notes that a part of a frame has arrived. On a full link, a whole one can take seconds.
-    pub(crate) fn note_bytes(&self) {
+    /// Notes that the other side is not silent, although no operation has ended here. For example, a
+    /// part of a frame has arrived. On a full link, a whole one can take seconds.
+    pub(crate) fn note_sign_of_life(&self) {
         if let Some(since) = &mut self.state.lock().silent_since {
             *since = Instant::now();
         }
@@ -263,22 +247,26 @@ impl<P: Protocol> Multiplexer<P> {
         let mut done = Few::with_capacity(results.size_hint().0);
         let mut state = self.state.lock();
         for result in results {
-            // No such operation is in flight, so this is a duplicate. The first answer counted.
-            let mut correlation = P::correlation(&result);
-            if mutant!(AnswersByOrder) {
-                correlation = state.in_flight.keys().min().copied().unwrap_or_default();
-            }
-            if let Some(entry) = state.in_flight.remove(&correlation) {
-                state.bytes -= entry.bytes;
-                state.cancelled.remove(&correlation);
-                done.push((entry.reply, result));
+            if let Some(reply) = state.end(P::correlation(&result)) {
+                done.push((reply, result));
             }
         }
-        state.silent_since = (!state.in_flight.is_empty()).then(Instant::now);
+        state.note_answer();
         drop(state);
         for (reply, result) in done {
             // Sending fails if the caller has dropped its `Waiting`.
             let _ = reply.send(Outcome::Answer(P::answer(result)));
+        }
+    }
+
+    /// Completes one operation whose outcome has come in no frame.
+    pub(crate) fn end(&self, correlation: u64, outcome: Outcome<P::Answer>) {
+        let mut state = self.state.lock();
+        let reply = state.end(correlation);
+        state.note_answer();
+        drop(state);
+        if let Some(reply) = reply {
+            let _ = reply.send(outcome);
         }
     }
 
@@ -376,7 +364,7 @@ impl<P: Protocol> Stream for Outgoing<P> {
 }
 
 /// `None` if less than a millisecond is left.
-fn millis_left(deadline: Instant, now: Instant) -> Option<u32> {
+pub(crate) fn millis_left(deadline: Instant, now: Instant) -> Option<u32> {
     let left = deadline.saturating_duration_since(now).as_millis();
     (left > 0).then(|| u32::try_from(left).unwrap_or(u32::MAX))
 }
@@ -394,6 +382,22 @@ impl<P: Protocol> State<P> {
         self.next_correlation += 1;
         self.bytes += bytes;
         Ok(self.next_correlation)
+    }
+
+    /// Removes an operation in flight. `None` for a duplicate: the first answer counted.
+    fn end(&mut self, mut correlation: u64) -> Option<Reply<P>> {
+        if mutant!(AnswersByOrder) {
+            correlation = self.in_flight.keys().min().copied().unwrap_or_default();
+        }
+        let entry = self.in_flight.remove(&correlation)?;
+        self.bytes -= entry.bytes;
+        self.cancelled.remove(&correlation);
+        Some(entry.reply)
+    }
+
+    /// The silence begins again, if the other side still owes answers.
+    fn note_answer(&mut self) {
+        self.silent_since = (!self.in_flight.is_empty()).then(Instant::now);
     }
 
     /// Moves operations from the queue to the operations in flight until the frame is full. Adds

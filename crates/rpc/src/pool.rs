@@ -3,17 +3,16 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::internal::Operation;
 use arc_swap::ArcSwap;
 use environment::{Memory, Network};
 use locks::{Mutex, watch};
-use model::NodeId;
+use model::{NodeId, Operation};
 use tokio::time::Instant;
 use tonic::Status;
 
 use crate::connection::Connection;
 use crate::local::LocalNodes;
-use crate::{Client, DISTANT, Few, NotSent, Timing, Waiting};
+use crate::{Attempt, Client, DISTANT, Envelope, Few, NotSent, Timing};
 
 /// A node as the pool sees it.
 #[derive(Debug, Clone, Copy)]
@@ -134,23 +133,26 @@ impl ConnectionPool {
     pub fn submit(
         &self,
         node: NodeId,
-        operation: Operation,
+        envelope: Envelope,
+        operation: &Operation,
         deadline: Instant,
-    ) -> Result<Waiting, NotSent> {
-        let mut submitted = self.submit_all(node, Few::from([operation]), deadline);
-        submitted.pop().unwrap_or(Err(NotSent::Unreachable))
+    ) -> Attempt {
+        let operations = std::slice::from_ref(operation);
+        let mut attempts = self.submit_all(node, envelope, operations, deadline);
+        attempts.pop().unwrap_or_else(unreachable)
     }
 
     /// Submits operations that travel together. Each one has its own outcome.
     pub fn submit_all(
         &self,
         node: NodeId,
-        operations: Few<Operation>,
+        envelope: Envelope,
+        operations: &[Operation],
         deadline: Instant,
-    ) -> Few<Result<Waiting, NotSent>> {
+    ) -> Few<Attempt> {
         match self.connections.load().get(&node) {
-            Some(connection) => connection.submit(operations, deadline),
-            None => (operations.iter().map(|_| Err(NotSent::Unreachable))).collect(),
+            Some(connection) => connection.submit(envelope, operations, deadline),
+            None => operations.iter().map(|_| unreachable()).collect(),
         }
     }
 
@@ -235,6 +237,10 @@ impl ConnectionPool {
     pub fn stop(&self) {
         self.set_members(std::iter::empty());
     }
+}
+
+fn unreachable() -> Attempt {
+    Attempt::not_sent(NotSent::Unreachable)
 }
 
 impl Drop for ConnectionPool {

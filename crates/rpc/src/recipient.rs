@@ -113,7 +113,7 @@ impl Service<Request<Body>> for NodeChannel {
                 return Ok(response);
             };
             let note = move |frame| {
-                multiplexer.note_bytes();
+                multiplexer.note_sign_of_life();
                 frame
             };
             Ok(response.map(|body| Body::new(body.map_frame(note))))

@@ -1,6 +1,7 @@
 //! `Operate`: carries operations of many callers over one stream.
 //!
-//! Eventual gets and queries are answered in `reads`. All other operations go to their shard's worker.
+//! `admit` decides what becomes of each operation, whether it comes in a frame or `direct`ly from this
+//! process. Eventual gets and queries are answered in `reads`, and others go to their shard's worker.
 //! The answers are queued for the stream. Whenever the transport can send, it takes all queued answers,
 //! so batches form without a timer.
 //!
@@ -15,39 +16,38 @@
 //! operations in flight on this node. If the operation was forwarded, the next node is told to
 //! cancel it, too. A proposed write can't be cancelled and ends normally.
 
+mod admit;
+mod direct;
 mod reads;
 
-use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 
-use api::internal::operation::Shortcut as Offered;
+use api::convert;
 use api::internal::operation_result::Kind;
 use api::internal::{self, OperationBatch, OperationResult, ResultBatch};
-use api::{Error, convert};
-use environment::{Clock, Demand, Offload, Scheduler};
+use environment::{Clock, Offload, Scheduler};
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt};
-use model::{Consistency, NodeId, Operation, Read, ShardId, limits};
+use model::{NodeId, limits};
 use raft::Index;
-use rpc::local::{Answers, Operations};
+use rpc::local::{Answers, LocalStream};
+use rpc::{Answer, Envelope};
 use tokio::sync::{Notify, mpsc};
 use tonic::{Status, Streaming};
 use watchdog::tasks::spawn_owned;
 
-use self::reads::{DiskRead, Pages};
+use self::admit::{Admitted, Arrival, Gathered};
 use super::Service;
 use super::cancelled::Cancelled;
 use super::lanes::Lanes;
-use super::unsound::submit_if_readable;
-use crate::admission::{Admission, overloaded};
-use crate::operation::{Reply, ReplySink, Request, ShardResult, Shortcut};
-use crate::replica_readers::{EventualRead, ReplicaReaders};
+use crate::admission::Admission;
+use crate::operation::{ReplySink, ShardResult};
+use crate::replica_readers::ReplicaReaders;
 use crate::runtime::Workers;
 use crate::senders::Senders;
-use crate::worker::Input;
 
 /// Maximum size of a frame of answers, in bytes. A single larger answer gets a frame of its own.
 const FRAME_BYTES: usize = limits::MAX_MESSAGE_BYTES / 4;
@@ -83,16 +83,15 @@ impl Service {
     }
 
     /// A stream for a caller in this process. Its answers need no queue, so it has no backlog.
-    pub(super) fn operate_directly(&self, answers: Answers) -> Operations {
-        let intake = self.intake(answers, Arc::default());
-        Arc::new(move |batch| intake.take_directly(batch))
+    pub(super) fn operate_directly(&self, answers: Answers) -> Box<dyn LocalStream> {
+        Box::new(self.intake(answers, Arc::default()))
     }
 
     fn intake(&self, answers: Answers, backlog: Arc<Backlog>) -> Intake {
         let scheduler = self.scheduler.clone();
-        let answers = Box::new(move |result| {
-            let demand = scheduler.demand_for_routers().0;
-            answers(OperationResult { demand, ..result });
+        let answers = Box::new(move |correlation, answer| {
+            let demand = scheduler.demand_for_routers();
+            answers(correlation, Answer { demand, ..answer });
         });
         Intake {
             scheduler: self.scheduler.clone(),
@@ -122,15 +121,6 @@ struct Intake {
     backlog: Arc<Backlog>,
 }
 
-/// The admitted operations of a frame that are not answered yet.
-#[derive(Default)]
-struct Admitted {
-    /// By the number of their worker.
-    requests: BTreeMap<usize, Vec<Request>>,
-    disk_reads: Vec<DiskRead>,
-    pages: Pages,
-}
-
 /// Where the answers of a stream go.
 struct Sink {
     answers: Answers,
@@ -154,7 +144,8 @@ impl Backlog {
     /// there is a backlog.
     fn queue(self: &Arc<Self>, sender: mpsc::UnboundedSender<OperationResult>) -> Answers {
         let backlog = Arc::clone(self);
-        Box::new(move |result| {
+        Box::new(move |correlation, answer| {
+            let result = answer.into_message(correlation);
             backlog
                 .bytes
                 .fetch_add(result_bytes(&result), Ordering::Relaxed);
@@ -207,10 +198,12 @@ impl ReplySink for Sink {
 
     fn answer_at(&self, correlation: u64, leader: Option<NodeId>, answer: ShardResult, at: Index) {
         self.cancelled.remove(correlation);
-        (self.answers)(OperationResult {
+        let answer = Answer {
+            leader,
             index: at.0 - u64::from(mutant!(IndexOfEarlierEntry) && at.0 > 0),
-            ..convert::result_message(correlation, leader, answer)
-        });
+            ..Answer::new(answer)
+        };
+        (self.answers)(correlation, answer);
     }
 
     fn run(&self, work: Box<dyn FnOnce() + Send>) {
@@ -245,143 +238,50 @@ impl Intake {
     async fn take(&self, batch: OperationBatch) -> bool {
         self.sink.cancelled.add(batch.cancelled);
         let arrived = self.clock.now().monotonic_millis;
-        let (mut admitted, mut now) = (Admitted::default(), arrived);
-        for (number, operation) in batch.operations.into_iter().enumerate() {
+        let mut now = arrived;
+        let mut gathered = Gathered::default();
+        for (number, message) in batch.operations.into_iter().enumerate() {
             if number % AT_ONCE == AT_ONCE - 1 {
-                if !admitted.disk_reads.is_empty() {
-                    self.hand_in(&mut admitted);
+                if !gathered.disk_reads.is_empty() {
+                    self.hand_in(&mut gathered);
                 }
                 tokio::task::yield_now().await;
                 now = self.clock.now().monotonic_millis;
             }
             if self.backlog.is_full() {
-                self.hand_in(&mut admitted);
+                self.hand_in(&mut gathered);
                 if !self.backlog.room().await {
                     return false;
                 }
                 now = self.clock.now().monotonic_millis;
             }
-            let correlation = operation.correlation;
-            if let Err(error) = self.admit(operation, (arrived, now), &mut admitted) {
-                self.sink.answer(correlation, None, Err(error));
-            }
+            self.take_message(message, arrived, now, &mut gathered);
         }
-        self.hand_in(&mut admitted);
+        self.hand_in(&mut gathered);
         true
     }
 
-    /// Accepts a batch on its caller's thread. That thread never reads from disk: if the disk hangs,
-    /// the caller must be free to ask another node.
-    fn take_directly(&self, batch: OperationBatch) {
-        self.sink.cancelled.add(batch.cancelled);
-        let now = self.clock.now().monotonic_millis;
-        let mut admitted = Admitted::default();
-        for operation in batch.operations {
-            let correlation = operation.correlation;
-            if let Err(error) = self.admit(operation, (now, now), &mut admitted) {
-                self.sink.answer(correlation, None, Err(error));
-            }
-        }
-        self.read_later(&mut admitted.disk_reads);
-        self.hand_in(&mut admitted);
-    }
-
-    /// Sends the requests to the workers, and starts the reads.
-    fn hand_in(&self, admitted: &mut Admitted) {
-        for (slot, requests) in std::mem::take(&mut admitted.requests) {
-            self.workers.send_to(slot, Input::Requests(requests));
-        }
-        self.start_pages(&mut admitted.pages);
-        self.read_from_disk(&mut admitted.disk_reads);
-    }
-
-    /// Answers an eventual read from memory at once. Adds any other operation to `admitted` if the
-    /// limits allow it.
-    fn admit(
+    fn take_message(
         &self,
-        operation: internal::Operation,
-        (arrived, now): (u64, u64),
-        admitted: &mut Admitted,
-    ) -> Result<(), Error> {
-        self.scheduler.hear_router(Demand(operation.demand));
-        let shard = ShardId::new(operation.table, operation.shard);
-        let (bytes, correlation) = (operation.content_bytes(), operation.correlation);
-        let mut decoded = convert::operation(operation.kind)?;
-        if let Operation::Read(Read::Get {
-            key,
-            consistency: consistency @ (Consistency::Eventual | Consistency::Any),
-        }) = decoded
-        {
-            match self.readers.read(shard, &key, now, consistency) {
-                EventualRead::Answered(answer) => self.sink.answer(correlation, None, answer),
-                EventualRead::NeedsDisk(reader) => {
-                    admitted.disk_reads.push((correlation, reader, key));
-                }
-            }
-            return Ok(());
-        }
-        let timeout = u64::from(operation.timeout_millis).min(limits::MAX_DATA_DEADLINE_MILLIS);
-        let mut shortcut = None;
-        if let Operation::Read(read) = &mut decoded {
-            let needs_leader = self.readers.require_backfill(shard, read);
-            if now < arrived + timeout
-                && let Some(reader) = self.readers.for_query(shard, read, now)
-            {
-                return self.query((correlation, bytes), reader, read, &mut admitted.pages);
-            }
-            shortcut = operation.shortcut.and_then(|offered| match offered {
-                Offered::AtLeast(index) => {
-                    (!needs_leader).then_some(Shortcut::AtLeast(Index(index)))
-                }
-                Offered::IfApplied(index) => {
-                    (!needs_leader).then_some(Shortcut::IfApplied(Index(index)))
-                }
-                Offered::Voucher(voucher) => self.senders.check(voucher).map(Shortcut::Vouched),
-            });
-        }
-        if let Some(answer) = self.readers.answer_for_split(shard, &decoded, now) {
+        message: internal::Operation,
+        arrived_millis: u64,
+        now_millis: u64,
+        gathered: &mut Gathered,
+    ) {
+        let envelope = Envelope::of(&message);
+        let correlation = message.correlation;
+        let deadline_millis = admit::deadline(arrived_millis, message.timeout_millis);
+        let admitted = convert::operation(message.kind).and_then(|operation| {
+            let arrival = Arrival {
+                envelope,
+                operation,
+                deadline_millis,
+            };
+            self.admit(arrival, now_millis, gathered, || Some(correlation))
+        });
+        if let Some(answer) = Admitted::answer(admitted) {
             self.sink.answer(correlation, None, answer);
-            return Ok(());
         }
-        let board = self.readers.board();
-        let is_behind = || {
-            let behind = board.most_behind(self.clock.now().wall_millis);
-            behind.is_some_and(|(_, millis)| millis > 30_000)
-        };
-        if let Operation::Command(command) = &decoded
-            && command.is_client_write()
-            && (board.is_throttled(shard, now) || mutant!(OutageThrottles) && is_behind())
-        {
-            return Err(overloaded("a global index of the table can't keep up"));
-        }
-        let page_bytes = match &decoded {
-            Operation::Read(read) => read.page_bytes(),
-            Operation::Command(_) => 0,
-        };
-        let permit = self.admission.admit(bytes + page_bytes)?;
-        let reply = Reply::new(
-            self.sink.clone(),
-            correlation,
-            decoded.is_write(),
-            Some(permit),
-        );
-        let request = Request {
-            shard,
-            operation: decoded,
-            deadline_millis: arrived + timeout,
-            forwarded: operation.forwarded,
-            shortcut,
-            reply,
-        };
-        if board.damage.is_unsound(shard) && request.operation.is_write() {
-            let (readers, workers) = (self.readers.clone(), self.workers.clone());
-            let submit = move || submit_if_readable(&readers, &workers, request);
-            self.sink.run(Box::new(submit));
-        } else {
-            let requests = admitted.requests.entry(self.workers.slot_of(shard));
-            requests.or_default().push(request);
-        }
-        Ok(())
     }
 }
 
@@ -440,7 +340,8 @@ fn result_bytes(result: &OperationResult) -> usize {
 #[cfg(test)]
 mod tests {
     use futures::FutureExt;
-    use model::{Response, VersionedValue};
+    use model::{Consistency, Operation, Read, Response, ShardId, VersionedValue};
+    use rpc::local::Caller;
     use shard::testing::ColdStore;
     use storage::state::StateStore;
 
@@ -572,9 +473,55 @@ mod tests {
         reads(&read, count)
     }
 
-    fn query(consistency: Consistency) -> OperationBatch {
+    fn query(consistency: Consistency) -> Read {
         let scan = Box::new(shard::testing::query("key"));
-        reads(&Read::Scan { scan, consistency }, 1)
+        Read::Scan { scan, consistency }
+    }
+
+    /// A caller in the node's process, with the answer that it has got at once.
+    struct Near {
+        answer: Option<ShardResult>,
+        has_room: bool,
+    }
+
+    impl Caller for Near {
+        fn answer(&mut self, answer: Answer) {
+            self.answer = Some(answer.result);
+        }
+
+        fn wait(&mut self, _: &Operation) -> Option<u64> {
+            self.has_room.then_some(1)
+        }
+    }
+
+    /// The answer, unless the read must wait.
+    fn call_directly(intake: &Intake, read: Read, has_room: bool) -> Option<ShardResult> {
+        let mut caller = Near {
+            answer: None,
+            has_room,
+        };
+        let envelope = Envelope::to(ShardId::new(1, 0));
+        LocalStream::take(
+            intake,
+            envelope,
+            &[Operation::Read(read)],
+            1000,
+            &mut caller,
+        );
+        caller.answer
+    }
+
+    #[tokio::test]
+    async fn a_direct_read_is_checked_and_starts_only_if_its_caller_can_wait() {
+        let (intake, results) = reading(Arc::new(storage::state::MemoryStore::new()));
+        let without_keys = Read::TransactGet { keys: Vec::new() };
+        let refusal = call_directly(&intake, without_keys, true).unwrap();
+        assert_eq!(refusal.unwrap_err().reason, api::Reason::InvalidRequest);
+        for has_room in [false, true] {
+            assert_eq!(call_directly(&intake, Read::Prepared, has_room), None);
+            assert_eq!(intake.admission.in_flight(), usize::from(has_room));
+        }
+        assert!(results.is_empty());
     }
 
     fn reads(read: &Read, count: u64) -> OperationBatch {
@@ -602,14 +549,10 @@ mod tests {
             (Consistency::Any, behind, u64::MAX, false),
             (Consistency::Strong, Current, u64::MAX, false),
         ] {
-            let (intake, mut results) = reading(Arc::new(storage::state::MemoryStore::new()));
+            let (intake, _results) = reading(Arc::new(storage::state::MemoryStore::new()));
             intake.readers.set_age(ShardId::new(1, 0), age);
             intake.readers.ages_hold_until(holds_until);
-            intake.take_directly(query(consistency));
-            let answer = results
-                .try_recv()
-                .ok()
-                .map(|it| convert::answer(it.kind).unwrap());
+            let answer = call_directly(&intake, query(consistency), true).map(Result::unwrap);
             assert_eq!(
                 answer,
                 is_answered.then(|| Response::Page(model::Page::default()))
@@ -690,7 +633,10 @@ mod tests {
             .readers
             .set_age(ShardId::new(1, 0), crate::worker::DataAge::Current);
         intake.readers.ages_hold_until(u64::MAX);
-        intake.take_directly(query(Consistency::Eventual));
+        assert_eq!(
+            call_directly(&intake, query(Consistency::Eventual), true),
+            None
+        );
         assert!(results.is_empty() && intake.admission.in_flight() == 1);
         drop(release);
         let answer = convert::answer(results.blocking_recv().unwrap().kind);

@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use api::internal::{self, DescribeRequest, DescribeResponse, StreamRead};
+use api::internal::{DescribeRequest, DescribeResponse, StreamRead};
 use environment::{Clock, Offload, Scheduler, join_all};
 use locks::{Mutex, watch};
 use model::{Command, EncodedCommand, NodeId, Operation, ShardId, TableId, Upkeep};
-use rpc::{Answer, ConnectionPool, Outcome};
+use rpc::{Answer, ConnectionPool, Envelope, Outcome};
 use shard::ReadError;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep};
 
 pub(crate) use self::limits::Limits;
 use crate::replica_readers::ReplicaReaders;
@@ -111,20 +111,23 @@ impl Links {
         command: EncodedCommand,
         limit: Duration,
     ) -> Option<Answer> {
-        self.submit(node, operation(shard, command), limit).await
+        self.submit(node, Envelope::to(shard), command, limit).await
     }
 
     async fn submit(
         &self,
         node: NodeId,
-        operation: internal::Operation,
+        envelope: Envelope,
+        command: EncodedCommand,
         limit: Duration,
     ) -> Option<Answer> {
         let deadline = Instant::now() + limit;
-        let outcome = self.pool.submit(node, operation, deadline).ok()?;
-        match timeout_at(deadline, outcome).await {
-            Ok(Outcome::Answer(answer)) => Some(answer),
-            _ => None,
+        let attempt = self
+            .pool
+            .submit(node, envelope, &Operation::Command(command), deadline);
+        match attempt.outcome_by(deadline).await {
+            Outcome::Answer(answer) => Some(answer),
+            Outcome::NotSent(_) | Outcome::Lost => None,
         }
     }
 
@@ -204,14 +207,5 @@ impl Links {
         };
         let describe = async |mut client: rpc::Client| client.describe(request).await;
         self.pool.call(node, ATTEMPT, describe).await.ok()
-    }
-}
-
-fn operation(shard: ShardId, command: EncodedCommand) -> internal::Operation {
-    internal::Operation {
-        table: shard.table.0,
-        shard: shard.number,
-        kind: Some(Operation::Command(command).into()),
-        ..internal::Operation::default()
     }
 }

@@ -32,6 +32,10 @@ impl<P: Protocol> Waiting<P> {
             multiplexer: Some(multiplexer),
         }
     }
+
+    pub(crate) fn correlation(&self) -> u64 {
+        self.correlation
+    }
 }
 
 impl<P: Protocol> fmt::Debug for Waiting<P> {

@@ -16,7 +16,7 @@ use tonic::{Request, Response as Reply, Streaming};
 
 use super::*;
 use crate::recipient::{OnlyFor, is_misdirected};
-use crate::{Answer, Outcome};
+use crate::{Answer, Outcome, Waiting};
 
 const NODE: NodeId = NodeId(1);
 const SECONDS: Duration = Duration::from_secs(10);
@@ -88,7 +88,7 @@ impl DataNode for Echo {
         let answers = request.into_inner().filter_map(move |batch| {
             let operations = batch.map_or_default(|batch| batch.operations);
             node.asked.fetch_add(operations.len(), Ordering::SeqCst);
-            let answer = |operation: &Operation| {
+            let answer = |operation: &internal::Operation| {
                 let answer = Ok(Response::Item(None));
                 api::convert::result_message(operation.correlation, None, answer)
             };
@@ -187,11 +187,13 @@ fn submit(nodes: &ConnectionPool) -> Result<Waiting, NotSent> {
         key: model::Key::new("k".into()).unwrap(),
         consistency: Consistency::Strong,
     };
-    let operation = Operation {
-        kind: Some(model::Operation::Read(get).into()),
-        ..Operation::default()
-    };
-    nodes.submit(NODE, operation, Instant::now() + SECONDS)
+    let envelope = Envelope::to(model::ShardId::new(1, 0));
+    let deadline = Instant::now() + SECONDS;
+    match nodes.submit(NODE, envelope, &Operation::Read(get), deadline) {
+        Attempt::Running(waiting) => Ok(waiting),
+        Attempt::Ended(Outcome::NotSent(reason)) => Err(reason),
+        Attempt::Ended(outcome) => panic!("{outcome:?}"),
+    }
 }
 
 async fn outcome(nodes: &ConnectionPool) -> Outcome {

@@ -4,10 +4,11 @@
 //! ones to other tasks and threads in groups, so that one stream can use many cores.
 
 use api::Error;
-use model::{Key, Read, Response};
+use model::{Key, Read, Response, codec};
 use shard::ReadHandle;
 
 use super::Intake;
+use super::admit::Admitted;
 use crate::admission::overloaded;
 use crate::operation::{Reply, ReplySink as _, ShardResult};
 use crate::replica_readers::{self, ReplicaReaders};
@@ -65,20 +66,10 @@ fn read_page(readers: &ReplicaReaders, (reply, reader, read): (Reply, ReadHandle
 }
 
 impl Intake {
-    fn reply(&self, correlation: u64, bytes: usize) -> Result<Reply, Error> {
-        let permit = self.admission.admit(bytes)?;
-        Ok(Reply::new(
-            self.sink.clone(),
-            correlation,
-            false,
-            Some(permit),
-        ))
-    }
-
     /// Fails if the node has too many operations.
     fn prepare(&self, read: &DiskRead) -> Result<Work, Error> {
         let (correlation, reader, key) = read.clone();
-        let reply = self.reply(correlation, key.bytes())?;
+        let reply = self.reply(correlation, false, self.admission.admit(key.bytes())?);
         let readers = self.readers.clone();
         Ok(Box::new(move || {
             if let Some(reply) = if_wanted(reply) {
@@ -127,27 +118,35 @@ impl Intake {
     /// A task answers a small page. Any other gets a thread, because its size is unknown.
     pub(super) fn query(
         &self,
-        (correlation, bytes): (u64, usize),
         reader: ReadHandle,
         read: &Read,
         pages: &mut Pages,
-    ) -> Result<(), Error> {
+        wait: impl FnOnce() -> Option<u64>,
+    ) -> Result<Admitted, Error> {
         pages.count += 1;
         if pages.count > GROUP
-            && let Ok(reply) = self.reply(correlation, bytes)
+            && let Ok(permit) = self.admission.admit(codec::encoded_len(read))
         {
-            pages.group.push((reply, reader, read.clone()));
+            if let Some(correlation) = wait() {
+                let reply = self.reply(correlation, false, permit);
+                pages.group.push((reply, reader, read.clone()));
+            }
             if pages.group.len() == GROUP {
                 self.start_pages(pages);
             }
-        } else if let Some(page) = small_page(&self.readers, &reader, read) {
-            self.sink.answer(correlation, None, page);
-        } else {
-            let reply = self.reply(correlation, bytes + read.page_bytes())?;
+            return Ok(Admitted::Waits);
+        }
+        if let Some(page) = small_page(&self.readers, &reader, read) {
+            return page.map(Admitted::Answered);
+        }
+        let bytes = codec::encoded_len(read) + read.page_bytes();
+        let permit = self.admission.admit(bytes)?;
+        if let Some(correlation) = wait() {
+            let reply = self.reply(correlation, false, permit);
             let (readers, query) = (self.readers.clone(), (reply, reader, read.clone()));
             self.sink.run(Box::new(move || read_page(&readers, query)));
         }
-        Ok(())
+        Ok(Admitted::Waits)
     }
 
     pub(super) fn start_pages(&self, pages: &mut Pages) {

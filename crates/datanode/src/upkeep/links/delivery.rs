@@ -14,10 +14,10 @@ use std::time::Duration;
 use api::Reason;
 use futures::future::select_all;
 use model::{Backoff, Command, EncodedCommand, NodeId, Response, ShardId, Upkeep, limits};
-use rpc::Answer;
+use rpc::{Answer, Envelope};
 use tokio::time::{Instant, sleep};
 
-use super::{ATTEMPT, Links, operation};
+use super::{ATTEMPT, Links};
 
 /// The longest time for which a node keeps a request. A dead connection ends it much earlier.
 const LONGEST_ATTEMPT: Duration = Duration::from_millis(limits::MAX_DATA_DEADLINE_MILLIS);
@@ -131,9 +131,11 @@ impl Links {
             let answer = match &probe {
                 Some(probe) => {
                     let probe_other = |other, limit| {
-                        let mut operation = operation(shard, encode(probe.clone()));
-                        operation.forwarded = true;
-                        self.submit(other, operation, limit)
+                        let envelope = Envelope {
+                            forwarded: true,
+                            ..Envelope::to(shard)
+                        };
+                        self.submit(other, envelope, encode(probe.clone()), limit)
                     };
                     let probe = |limit| self.attempt(node, shard, encode(probe.clone()), limit);
                     let feed = Box::pin(self.feed(node, shard, &command, attempts > 0, probe));

@@ -7,10 +7,10 @@
 
 use std::time::Duration;
 
-use api::internal::{self, operation::Shortcut};
+use api::internal::operation::Shortcut;
 use model::{NodeId, Operation, Response, ShardId};
-use rpc::{Answer, Few, NotSent, Outcome, Standing, Waiting};
-use tokio::time::{Instant, timeout_at};
+use rpc::{Answer, Attempt, Envelope, Few, Outcome, Standing};
+use tokio::time::Instant;
 
 use super::DataNodes;
 use super::choice::{Needs, Order};
@@ -30,17 +30,6 @@ pub(crate) struct Begun {
     /// The size of all commands that were sent together.
     pub(super) bytes: usize,
     pub(super) attempt: Attempt,
-}
-
-pub(super) enum Attempt {
-    Running(Waiting),
-    Ended(Outcome),
-}
-
-impl From<Result<Waiting, NotSent>> for Attempt {
-    fn from(submitted: Result<Waiting, NotSent>) -> Self {
-        submitted.map_or_else(|it| Self::Ended(Outcome::NotSent(it)), Self::Running)
-    }
 }
 
 fn is_success(response: &Response) -> bool {
@@ -73,22 +62,18 @@ impl DataNodes {
         let Some(&Standing { node, .. }) = hopeful else {
             return operations.iter().map(|_| First::Open(None)).collect();
         };
-        let messages = operations.iter().map(|it| internal::Operation {
+        let envelope = Envelope {
             shortcut,
-            ..self.message(shard, it)
-        });
-        let submitted = self.pool.submit_all(node, messages.collect(), deadline);
+            ..self.envelope(shard)
+        };
+        let attempts = self.pool.submit_all(node, envelope, operations, deadline);
         let bytes = operations.iter().map(command_bytes).sum();
         let limits = self.limits(&order, (sample, bytes), deadline - at);
         let mut until = Some(at + limits.next_attempt(Duration::ZERO, limits.attempt_timeout));
         let mut firsts = Few::with_capacity(operations.len());
-        for submitted in submitted {
-            let mut attempt = Attempt::from(submitted);
-            // The timer only starts if the answer is not there yet.
-            if let (Attempt::Running(waiting), Some(until)) = (&mut attempt, until)
-                && let Ok(outcome) = timeout_at(until, waiting).await
-            {
-                attempt = Attempt::Ended(outcome);
+        for mut attempt in attempts {
+            if let Some(until) = until {
+                attempt.wait_until(until).await;
             }
             if let Attempt::Ended(Outcome::Answer(answer)) = &attempt
                 && answer.result.as_ref().is_ok_and(is_success)
@@ -150,12 +135,12 @@ mod tests {
     use std::sync::Arc;
 
     use api::internal::PeerFrame;
-    use api::{Error, Reason, convert};
+    use api::{Error, Reason};
     use environment::{Environment, Scheduler};
     use locks::Mutex;
     use model::Command;
     use rpc::ConnectionPool;
-    use rpc::local::{Answers, LocalNode, LocalNodes, Operations};
+    use rpc::local::{Answers, Caller, LocalNode, LocalNodes, LocalStream};
 
     use super::*;
     use crate::core::data_nodes::policy::AfterSplit;
@@ -170,20 +155,26 @@ mod tests {
     struct Node(Arc<Mutex<Script>>);
 
     impl LocalNode for Node {
-        fn operate(&self, answers: Answers) -> Operations {
-            let script = Arc::clone(&self.0);
-            Arc::new(move |frame| {
-                let (results, frames) = &mut *script.lock();
-                frames.extend(Some(frame.operations.len()).filter(|it| *it > 0));
-                for operation in frame.operations {
-                    if let Some(result) = results.pop_front().unwrap() {
-                        answers(convert::result_message(operation.correlation, None, result));
-                    }
-                }
-            })
+        fn operate(&self, _: Answers) -> Box<dyn LocalStream> {
+            Box::new(Self(Arc::clone(&self.0)))
         }
 
         fn raft(&self, _: PeerFrame) {}
+    }
+
+    impl LocalStream for Node {
+        fn take(&self, _: Envelope, operations: &[Operation], _: u32, caller: &mut dyn Caller) {
+            let (results, frames) = &mut *self.0.lock();
+            frames.push(operations.len());
+            for operation in operations {
+                match results.pop_front().unwrap() {
+                    Some(result) => caller.answer(Answer::new(result)),
+                    None => assert!(caller.wait(operation).is_some()),
+                }
+            }
+        }
+
+        fn cancel(&self, _: Vec<u64>) {}
     }
 
     /// Sends three writes together, and lets the open ones resume. Returns their results, and the

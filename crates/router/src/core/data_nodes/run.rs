@@ -4,7 +4,6 @@ use std::future::Future;
 use std::time::Duration;
 
 use api::Error;
-use api::internal;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use model::limits::MAX_DATA_DEADLINE_MILLIS;
@@ -13,9 +12,9 @@ use tokio::time::{Instant, sleep_until};
 
 use super::DataNodes;
 use super::choice::Needs;
-use super::first::{Attempt, Begun, First, command_bytes};
+use super::first::{Begun, First, command_bytes};
 use super::policy::{AfterSplit, Event, Kind, Limits, Owed, Policy, Step};
-use rpc::{Answer, Outcome, Standing};
+use rpc::{Answer, Attempt, Envelope, Outcome, Standing};
 
 /// An attempt of bulk work gets so many times the usual timeout.
 const BULK_FACTOR: u32 = 10;
@@ -309,17 +308,15 @@ impl DataNodes {
         if even_if_behind && let Operation::Read(read) = &mut operation {
             read.accept_old_data();
         }
-        let message = self.message(request.shard, &operation);
-        self.pool.submit(node, message, request.deadline).into()
+        let envelope = self.envelope(request.shard);
+        self.pool
+            .submit(node, envelope, &operation, request.deadline)
     }
 
-    pub(super) fn message(&self, shard: ShardId, operation: &Operation) -> internal::Operation {
-        internal::Operation {
-            table: shard.table.0,
-            shard: shard.number,
-            demand: self.scheduler.demand_for_nodes().0,
-            kind: Some(operation.into()),
-            ..internal::Operation::default()
+    pub(super) fn envelope(&self, shard: ShardId) -> Envelope {
+        Envelope {
+            demand: self.scheduler.demand_for_nodes(),
+            ..Envelope::to(shard)
         }
     }
 

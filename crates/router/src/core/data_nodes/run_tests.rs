@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
-use api::convert::result_message;
+use api::internal::PeerFrame;
 use environment::{Environment, Scheduler};
 use futures::future::join_all;
 use locks::Mutex;
 use model::{Command, Consistency, IndexWrite, Key, Read, Upkeep};
 use rpc::ConnectionPool;
-use rpc::local::{Answers, LocalNode, LocalNodes, Operations};
+use rpc::local::{Answers, Caller, LocalNode, LocalNodes, LocalStream};
 
 use super::*;
 use crate::core::timing::Timing;
@@ -21,36 +21,62 @@ const MILLI: Duration = Duration::from_millis(1);
 type Speed = fn(NodeId, u64) -> Option<Duration>;
 
 /// Executes one operation after the other, and counts them.
-struct Node(NodeId, Speed, Arc<AtomicU32>);
+#[derive(Clone)]
+struct Node {
+    id: NodeId,
+    speed: Speed,
+    received: Arc<AtomicU32>,
+}
+
+struct Stream {
+    node: Node,
+    answers: Arc<Answers>,
+    busy_until: Mutex<Instant>,
+}
 
 impl LocalNode for Node {
-    fn operate(&self, answers: Answers) -> Operations {
-        let (node, speed, received) = (self.0, self.1, Arc::clone(&self.2));
-        let (answers, busy_until) = (Arc::new(answers), Mutex::new(Instant::now()));
-        Arc::new(move |frame| {
-            for number in frame.operations.iter().map(|it| it.correlation) {
-                received.fetch_add(1, Relaxed);
-                let Some(time) = speed(node, number) else {
-                    continue;
-                };
-                let end = Instant::now().max(*busy_until.lock()) + time;
-                *busy_until.lock() = end;
-                let answers = Arc::clone(&answers);
-                tokio::spawn(async move {
-                    sleep_until(end).await;
-                    answers(result_message(number, None, Ok(Response::Item(None))));
-                });
-            }
+    fn operate(&self, answers: Answers) -> Box<dyn LocalStream> {
+        Box::new(Stream {
+            node: self.clone(),
+            answers: Arc::new(answers),
+            busy_until: Mutex::new(Instant::now()),
         })
     }
 
-    fn raft(&self, _: internal::PeerFrame) {}
+    fn raft(&self, _: PeerFrame) {}
+}
+
+impl LocalStream for Stream {
+    fn take(&self, _: Envelope, operations: &[Operation], _: u32, caller: &mut dyn Caller) {
+        for operation in operations {
+            let number = caller.wait(operation).unwrap();
+            self.node.received.fetch_add(1, Relaxed);
+            let Some(time) = (self.node.speed)(self.node.id, number) else {
+                continue;
+            };
+            let end = Instant::now().max(*self.busy_until.lock()) + time;
+            *self.busy_until.lock() = end;
+            let answers = Arc::clone(&self.answers);
+            tokio::spawn(async move {
+                sleep_until(end).await;
+                answers(number, Answer::new(Ok(Response::Item(None))));
+            });
+        }
+    }
+
+    fn cancel(&self, _: Vec<u64>) {}
 }
 
 /// Each client sends the operation 20 times. Returns the number of repeats, and the longest request.
 async fn load(speed: Speed, clients: u32, operation: Operation) -> (u32, Duration) {
     let (local, received) = (LocalNodes::default(), Arc::<AtomicU32>::default());
-    let node = |it| Arc::new(Node(it, speed, Arc::clone(&received)));
+    let node = |id| {
+        Arc::new(Node {
+            id,
+            speed,
+            received: Arc::clone(&received),
+        })
+    };
     let _offers = NODES.map(|it| local.offer(it, "here:1".to_owned(), node(it)));
     let pool = ConnectionPool::new(Environment::default().network, rpc::Timing::default());
     let pool = pool.with_local(local);

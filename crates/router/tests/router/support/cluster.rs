@@ -20,7 +20,7 @@ use hyper_util::client::legacy;
 use hyper_util::rt::TokioExecutor;
 use model::{Command, NodeId, ShardId, TableId};
 use router::{Options, RouterService, Timing};
-use rpc::{ConnectionPool, Outcome};
+use rpc::{ConnectionPool, Envelope, Outcome};
 use storage::disk::{Disk, SimDisk};
 use storage::log::LogOptions;
 use storage::state::{MemoryStore, StateStore, StoreError};
@@ -200,17 +200,11 @@ impl Cluster {
         let address = node.running.as_ref().unwrap().address().to_string();
         pool.set_members([(node.id, address.as_str())].into_iter());
         eventually("the command is applied", async || {
-            let operation = internal::Operation {
-                table: shard.table.0,
-                shard: shard.number,
-                kind: Some(model::Operation::from(command.clone()).into()),
-                ..internal::Operation::default()
-            };
+            let operation = model::Operation::from(command.clone());
             let deadline = tokio::time::Instant::now() + Duration::from_secs(5);
-            let Ok(outcome) = pool.submit(node.id, operation, deadline) else {
-                return false;
-            };
-            matches!(outcome.await, Outcome::Answer(answer) if answer.result.is_ok())
+            let attempt = pool.submit(node.id, Envelope::to(shard), &operation, deadline);
+            let outcome = attempt.outcome_by(deadline).await;
+            matches!(outcome, Outcome::Answer(answer) if answer.result.is_ok())
         })
         .await;
     }
