@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use model::{
     Condition, EncodedCommand, Key, Lsn, NodeId, Operation, Participant, Read, Refusal, RequestId,
-    Response, TableId, TableName, TableState, Timestamp, TransactionId, Undecided, limits,
+    Response, TableId, TableName, TableState, Timestamp, TransactionId, Undecided, Voucher, limits,
 };
 
 use crate::{Error, Reason, internal, v1};
@@ -109,6 +109,17 @@ impl From<&Operation> for internal::operation::Kind {
             Operation::Read(read) => Self::Read(read.encode()),
             Operation::Command(command) => Self::Command(command.bytes().clone()),
         }
+    }
+}
+
+impl From<Voucher> for internal::operation::Shortcut {
+    fn from(voucher: Voucher) -> Self {
+        Self::Voucher(internal::Voucher {
+            replica: voucher.replica,
+            term: voucher.term,
+            node: voucher.node.0,
+            incarnation: voucher.incarnation,
+        })
     }
 }
 

@@ -1,4 +1,6 @@
-//! What the [upkeep tasks](crate::upkeep) share with the rest of the node.
+//! What the [upkeep tasks](crate::upkeep) and the workers share with the rest of the node.
+
+mod vouchers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,6 +15,7 @@ use model::{CollectTree as _, Feed, Progress, ShardId, TableId};
 use storage::disk::Inodes;
 use tokio::sync::Notify;
 
+use self::vouchers::Vouchers;
 use crate::damage::Damage;
 use crate::stalls::Stalls;
 use crate::stream_reads::StreamReads;
@@ -61,6 +64,7 @@ pub(crate) struct Board {
     pub(crate) damage: Damage,
     pub(crate) stalls: Stalls,
     pub(crate) stream_reads: StreamReads,
+    pub(crate) vouchers: Vouchers,
     pub(crate) work: WorkMeter,
     /// The number of expired items that this node's leaders have deleted.
     pub(crate) expired_items: AtomicU64,

@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::Error;
 use api::internal::operation;
-use api::{Error, internal};
 use environment::{Clock, Network};
-use model::NodeId;
+use model::{NodeId, Voucher};
 use raft::Index;
 use rpc::local::LocalNodes;
 use rpc::{Attempt, ConnectionPool, Envelope, NotSent, Outcome, Timing};
@@ -76,14 +76,12 @@ impl Forwarder {
         let left = deadline_millis.saturating_sub(self.clock.now().monotonic_millis);
         let deadline = Instant::now() + Duration::from_millis(left);
         let shortcut = match shortcut {
-            Some(Shortcut::Vouched(voucher)) => {
-                Some(operation::Shortcut::Voucher(internal::Voucher {
-                    replica: voucher.replica.0,
-                    term: voucher.term.0,
-                    node: self.process.0.0,
-                    incarnation: self.process.1,
-                }))
-            }
+            Some(Shortcut::Vouched(voucher)) => Some(operation::Shortcut::from(Voucher {
+                replica: voucher.replica.0,
+                term: voucher.term.0,
+                node: self.process.0,
+                incarnation: self.process.1,
+            })),
             Some(Shortcut::IfApplied(index)) => Some(operation::Shortcut::IfApplied(index.0)),
             Some(Shortcut::AtLeast(_)) | None => None,
         };
@@ -145,7 +143,7 @@ fn not_sent(refused: NotSent) -> Error {
 mod tests {
     use std::net::SocketAddr;
 
-    use api::Reason;
+    use api::{Reason, internal};
     use environment::{Incoming, Socket};
     use futures::future::BoxFuture;
     use model::{Command, Response, ShardId, TableId};

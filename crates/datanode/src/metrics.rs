@@ -51,6 +51,8 @@ pub struct Metrics {
     pub expiry_overdue: Duration,
     /// The work of its replicas in the units of `top`, since the node's start.
     pub work: u64,
+    /// The consistent reads that its leaders have served by a voucher, since the node's start.
+    pub vouched_reads: u64,
     /// The size of the change logs, in bytes.
     pub change_log_bytes: u64,
     /// The memory of the codes of vector indexes, in bytes.
@@ -130,6 +132,7 @@ impl MetricsSource {
             expired_items: self.board.expired_items.load(Ordering::Relaxed),
             expiry_overdue: lags.expiry,
             work: self.board.work.total_work(),
+            vouched_reads: self.board.vouchers.reads(),
             change_log_bytes: self.board.change_log_bytes.load(Ordering::Relaxed),
             vector_code_bytes: self.codes.used(),
             wrong_clock: self.board.wrong_clock.load(Ordering::Relaxed),

@@ -169,7 +169,7 @@ pub enum Shortcut {
     AtLeast(Index),
     /// The same for a busy key. The read does not wait for a replica that lacks the index.
     IfApplied(Index),
-    /// A follower has forwarded the read.
+    /// A follower was in this term after the read began.
     Vouched(Voucher),
 }
 

@@ -528,7 +528,11 @@ pub fn page(items: Result<Items, ReadError>, read: &Read) -> ShardResult {
         Read::ChangeLog { after, last } => items.change_log(*after, *last).map(Response::Changes),
         Read::Collection { key, .. } => items.collection_bytes(key).map(Response::Collection),
         Read::Commits { after } => items.commits(*after),
-        Read::Get { .. } | Read::TransactGet { .. } | Read::Prepared | Read::Search { .. } => {
+        Read::Get { .. }
+        | Read::TransactGet { .. }
+        | Read::Prepared
+        | Read::Search { .. }
+        | Read::Voucher => {
             return Err(Error::invalid("kind", "this read has no pages"));
         }
     };

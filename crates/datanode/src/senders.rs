@@ -21,6 +21,8 @@ use raft::{ReplicaId, Term, Voucher};
 #[derive(Clone, Default)]
 pub(crate) struct Senders {
     open: Arc<Mutex<BTreeMap<NodeId, Open>>>,
+    /// The incarnations of the nodes in this process, whose frames need no stream.
+    direct: Arc<Mutex<BTreeMap<NodeId, u64>>>,
 }
 
 struct Open {
@@ -55,10 +57,17 @@ impl Senders {
         })
     }
 
+    /// Takes note of a frame from a node in this process.
+    pub(crate) fn hear_directly(&self, node: NodeId, incarnation: u64) {
+        self.direct.lock().insert(node, incarnation);
+    }
+
     /// A voucher counts only from the process whose Raft messages count. A copy could vouch for a
     /// term that the original has left.
     pub(crate) fn check(&self, voucher: internal::Voucher) -> Option<Voucher> {
-        let incarnation = self.open.lock().get(&NodeId(voucher.node))?.incarnation;
+        let node = NodeId(voucher.node);
+        let of_stream = self.open.lock().get(&node).map(|it| it.incarnation);
+        let incarnation = of_stream.or_else(|| self.direct.lock().get(&node).copied())?;
         (incarnation == voucher.incarnation || mutant!(CopyVouches)).then_some(Voucher {
             replica: ReplicaId(voucher.replica),
             term: Term(voucher.term),
@@ -90,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_process_with_an_open_stream_vouches() {
+    fn only_the_process_whose_messages_count_vouches() {
         let senders = Senders::default();
         let counts = |incarnation| {
             let voucher = internal::Voucher {
@@ -104,12 +113,14 @@ mod tests {
         assert_eq!([10, 11].map(counts), [true, false]);
         drop(stream);
         assert!(!counts(10));
+        senders.hear_directly(NodeId(1), 11);
+        assert_eq!([10, 11].map(counts), [false, true]);
     }
 
     #[cfg(feature = "mutants")]
     #[test]
     fn the_mutant_is_noticed() {
-        let test = only_the_process_with_an_open_stream_vouches;
+        let test = only_the_process_whose_messages_count_vouches;
         assert!(mutants::is_noticed(mutants::Mutant("CopyVouches"), test));
     }
 

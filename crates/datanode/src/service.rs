@@ -212,6 +212,8 @@ impl LocalNode for Service {
     }
 
     fn raft(&self, frame: PeerFrame) {
+        self.senders
+            .hear_directly(NodeId(frame.from), frame.incarnation);
         // The sender has found this node by its id, so the frame is for it.
         let _ = self.take_frame(frame);
     }

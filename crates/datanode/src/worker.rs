@@ -8,7 +8,7 @@
 //! | in one turn | becomes |
 //! |---|---|
 //! | all writes to one group | one Raft entry (or a few, if they are large) |
-//! | all consistent reads of one group | one ReadIndex round |
+//! | all consistent reads of one group that have no voucher | one ReadIndex round |
 //! | all log records of all groups | one batch for the node's log, with one sync |
 //! | all messages to one node | one frame |
 //!
@@ -221,6 +221,7 @@ impl Worker {
             }
             Input::AddStopped { shard, detail } => {
                 self.groups.insert(shard, Group::Stopped(detail.clone()));
+                turn.withdraw_voucher(shard);
                 turn.outputs.stopped.push((shard, detail));
             }
             Input::Quarantine { shard, quarantined } => {
@@ -240,6 +241,7 @@ impl Worker {
                 self.forget_backlog(shard);
                 self.groups.remove(&shard);
                 self.forget_ticks(shard);
+                turn.withdraw_voucher(shard);
                 // An age that arrives after the close would count for the shard's next replica.
                 turn.outputs.ages.retain(|(aged, _)| *aged != shard);
                 turn.outputs.apply.push(ApplyJob::Close { shard, answer });

@@ -69,7 +69,7 @@ pub use operation::{
 };
 pub use request::RequestId;
 pub use response::{
-    Content, ItemState, Page, Refusal, Rejected, Response, VersionedValue, Written,
+    Content, ItemState, Page, Refusal, Rejected, Response, VersionedValue, Voucher, Written,
 };
 pub use search::{Hit, Search};
 pub use shard_map::HashRange;

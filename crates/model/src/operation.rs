@@ -154,6 +154,9 @@ pub enum Read {
         /// How recent the result must be.
         consistency: Consistency,
     },
+    /// Asks a replica for its [`Voucher`](crate::Voucher). It is never forwarded. A node of the last
+    /// release refuses it.
+    Voucher,
 }
 
 /// Where the entries of an index are.
@@ -607,7 +610,8 @@ impl Read {
             | Self::Progress { .. }
             | Self::ChangeLog { .. }
             | Self::Prepared
-            | Self::Commits { .. } => {}
+            | Self::Commits { .. }
+            | Self::Voucher => {}
         }
         Ok(())
     }
@@ -629,7 +633,8 @@ impl Read {
             Self::TransactGet { .. }
             | Self::ChangeLog { .. }
             | Self::Prepared
-            | Self::Commits { .. } => Consistency::Strong,
+            | Self::Commits { .. }
+            | Self::Voucher => Consistency::Strong,
         }
     }
 
@@ -678,7 +683,8 @@ impl Read {
             | Self::ProgressOf { .. }
             | Self::Links { .. }
             | Self::Collection { .. }
-            | Self::Prepared => 0,
+            | Self::Prepared
+            | Self::Voucher => 0,
             Self::Search { search, .. } => search.usual_bytes(),
             // Routers send many of these at once, to skip empty shards.
             Self::Scan { scan, .. } | Self::IndexScan { scan, .. }

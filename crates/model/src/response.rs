@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::codec::{self, Malformed};
 use crate::{
     Backups, CancellationReason, Chain, ChangePage, Closed, Cursor, Hit, KeptCommit, Key, Lsn,
-    PreparedList, Progress, Rounds, Scan, Schema, Sections, Select, TokenUse, TransactionId,
-    TransactionState, limits,
+    NodeId, PreparedList, Progress, Rounds, Scan, Schema, Sections, Select, TokenUse,
+    TransactionId, TransactionState, limits,
 };
 
 /// A response from a shard's log or state. If a node can't reach the shard, it reports an error of
@@ -86,6 +86,22 @@ pub enum Response {
     Links(Box<(Chain, Progress)>),
     /// Answers [`Read::LinkChanges`](crate::Read::LinkChanges) if the link was dropped, or never existed.
     NoLink,
+    /// Answers [`Read::Voucher`](crate::Read::Voucher).
+    Voucher(Voucher),
+}
+
+/// A replica had voted in no later Raft term than this one when it was asked. For a consistent read
+/// that had begun by then, that can spare the leader its round of ReadIndex.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Voucher {
+    /// The replica's id in its group.
+    pub replica: u64,
+    /// Its term.
+    pub term: u64,
+    /// Its node.
+    pub node: NodeId,
+    /// The run of that node, as in its Raft messages.
+    pub incarnation: u64,
 }
 
 /// The result of a write that asked for more than a version.

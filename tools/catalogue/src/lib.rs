@@ -281,6 +281,30 @@ catalogue! {
         needs: "a late voucher that reaches a deposed leader",
         caught_by: Test("datanode"),
     }
+    VoucherReused "voucher-reused" {
+        mistake: "A router keeps a voucher for reads that arrive later.",
+        violates: "linearizability",
+        needs: "a router beside a replica, which still asks a deposed leader",
+        caught_by: Test("router"),
+    }
+    TermPublishedLate "term-published-late" {
+        mistake: "Routers see a replica's new term only once it has applied an entry of that term.",
+        violates: "linearizability",
+        needs: "a deposed leader, and a follower that lags behind the new one",
+        caught_by: Test("datanode"),
+    }
+    AbsentReplicaVouches "absent-replica-vouches" {
+        mistake: "Routers still get the voucher of a replica that has stopped, was removed or is in quarantine.",
+        violates: "linearizability",
+        needs: "a shard that is recovered from that replica, and its old leader",
+        caught_by: Test("datanode"),
+    }
+    EndedNodeVouches "ended-node-vouches" {
+        mistake: "A stream that outlasts a node's restart within its process gets the terms of the earlier run.",
+        violates: "linearizability",
+        needs: "a storage failure, then an election, and a deposed leader",
+        caught_by: Test("datanode"),
+    }
     ReadBeforeOwnTerm "read-before-own-term" {
         mistake: "A new leader serves consistent reads before it has committed an entry of its own term.",
         violates: "linearizability",

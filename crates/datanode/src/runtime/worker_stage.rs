@@ -138,6 +138,10 @@ impl WorkerStage {
     }
 
     fn carry_out(&self, outputs: Outputs) -> Turned {
+        // Before the log gets a vote.
+        let vouchers = &self.readers.board().vouchers;
+        vouchers.publish(outputs.vouchers);
+        vouchers.count_reads(outputs.vouched_reads);
         if let Some(reason) = outputs.hung {
             if self.fails_when_hung {
                 self.failed.tell(Failure::hung(reason));

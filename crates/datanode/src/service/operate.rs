@@ -19,6 +19,7 @@
 mod admit;
 mod direct;
 mod reads;
+mod vouch;
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -40,6 +41,7 @@ use tonic::{Status, Streaming};
 use watchdog::tasks::spawn_owned;
 
 use self::admit::{Admitted, Arrival, Gathered};
+use self::vouch::Run;
 use super::Service;
 use super::cancelled::Cancelled;
 use super::lanes::Lanes;
@@ -94,6 +96,11 @@ impl Service {
             answers(correlation, Answer { demand, ..answer });
         });
         Intake {
+            run: Run {
+                node: self.node,
+                incarnation: self.incarnation,
+                stop: self.stop.clone(),
+            },
             scheduler: self.scheduler.clone(),
             clock: self.clock.clone(),
             offload: self.offload,
@@ -110,6 +117,7 @@ impl Service {
 /// The incoming half of a stream. The outgoing half ends after this has ended and all operations
 /// were answered.
 struct Intake {
+    run: Run,
     scheduler: Scheduler,
     clock: Arc<dyn Clock>,
     offload: Offload,
@@ -227,7 +235,7 @@ impl Intake {
     async fn run(self, batches: impl Stream<Item = Result<OperationBatch, Status>>) {
         let mut batches = pin!(batches);
         while let Some(Ok(batch)) = batches.next().await {
-            if !self.take(batch).await {
+            if !self.take_frame(batch).await {
                 return;
             }
         }
@@ -235,7 +243,7 @@ impl Intake {
 
     /// Accepts a batch, and pauses while the backlog is full. Returns false if the caller has
     /// disconnected.
-    async fn take(&self, batch: OperationBatch) -> bool {
+    async fn take_frame(&self, batch: OperationBatch) -> bool {
         self.sink.cancelled.add(batch.cancelled);
         let arrived = self.clock.now().monotonic_millis;
         let mut now = arrived;
@@ -348,6 +356,17 @@ mod tests {
     use super::*;
     use crate::testing::{ManualClock, SlowStore};
 
+    /// A run of a node, and what stops it.
+    fn run() -> (Run, locks::watch::Sender<bool>) {
+        let (stopper, stop) = locks::watch::channel(false);
+        let run = Run {
+            node: NodeId(1),
+            incarnation: 2,
+            stop,
+        };
+        (run, stopper)
+    }
+
     fn seal(correlation: u64) -> internal::Operation {
         internal::Operation {
             correlation,
@@ -368,6 +387,7 @@ mod tests {
             Offload::Threads,
         ));
         let intake = Intake {
+            run: run().0,
             scheduler: Scheduler::default(),
             clock: Arc::new(environment::SystemClock::default()),
             offload: Offload::Threads,
@@ -382,12 +402,14 @@ mod tests {
             operations,
             cancelled,
         };
-        intake.take(frame(vec![seal(1), seal(2)], Vec::new())).await;
-        intake.take(frame(vec![seal(3)], vec![2, 9])).await;
+        intake
+            .take_frame(frame(vec![seal(1), seal(2)], Vec::new()))
+            .await;
+        intake.take_frame(frame(vec![seal(3)], vec![2, 9])).await;
         let cancelled =
             |intake: &Intake| [1, 2, 3].map(|correlation| intake.sink.is_cancelled(correlation));
         assert_eq!(cancelled(&intake), [false, true, false]);
-        intake.take(frame(Vec::new(), vec![1])).await;
+        intake.take_frame(frame(Vec::new(), vec![1])).await;
         assert_eq!(cancelled(&intake), [true, true, false]);
         assert!(results.try_recv().is_err(), "none is answered by that");
         assert_eq!(intake.admission.in_flight(), 3);
@@ -446,6 +468,7 @@ mod tests {
         let (sender, results) = mpsc::unbounded_channel();
         let backlog = Arc::new(Backlog::default());
         let intake = Intake {
+            run: run().0,
             scheduler: Scheduler::default(),
             clock,
             offload: Offload::Threads,
@@ -501,14 +524,38 @@ mod tests {
             has_room,
         };
         let envelope = Envelope::to(ShardId::new(1, 0));
-        LocalStream::take(
-            intake,
-            envelope,
-            &[Operation::Read(read)],
-            1000,
-            &mut caller,
-        );
+        intake.take(envelope, &[Operation::Read(read)], 1000, &mut caller);
         caller.answer
+    }
+
+    #[tokio::test]
+    async fn a_node_vouches_with_the_published_term_until_its_run_ends() {
+        for is_dropped in [false, true] {
+            let (mut intake, _results) = reading(Arc::new(storage::state::MemoryStore::new()));
+            let (run, stopper) = run();
+            intake.run = run;
+            let vouch = || call_directly(&intake, Read::Voucher, true).unwrap().ok();
+            assert_eq!(vouch(), None);
+            let published = raft::Voucher {
+                replica: raft::ReplicaId(3),
+                term: raft::Term(4),
+            };
+            let changes = vec![(ShardId::new(1, 0), Some(published))];
+            intake.readers.board().vouchers.publish(changes);
+            let voucher = model::Voucher {
+                replica: 3,
+                term: 4,
+                node: NodeId(1),
+                incarnation: 2,
+            };
+            assert_eq!(vouch(), Some(Response::Voucher(voucher)));
+            if is_dropped {
+                drop(stopper);
+            } else {
+                stopper.send(true).unwrap();
+            }
+            assert_eq!(vouch(), None);
+        }
     }
 
     #[tokio::test]
@@ -574,7 +621,7 @@ mod tests {
             );
             assert!(
                 intake
-                    .take(reads(&Read::Scan { scan, consistency }, 20))
+                    .take_frame(reads(&Read::Scan { scan, consistency }, 20))
                     .await
             );
             // The last two find no permit, and stay with the stream.
@@ -603,7 +650,7 @@ mod tests {
             disk.recv_timeout(std::time::Duration::from_secs(20))
                 .unwrap();
         });
-        tokio::spawn(async move { intake.take(gets(2 * reads::GROUP as u64)).await });
+        tokio::spawn(async move { intake.take_frame(gets(2 * reads::GROUP as u64)).await });
         for number in 0..2 * reads::GROUP {
             if number == reads::GROUP {
                 release.send(()).unwrap();
@@ -619,6 +666,8 @@ mod tests {
         let test = a_query_skips_the_worker_only_if_the_replica_is_recent_enough;
         assert!(is_noticed(Mutant("ConsistentQuerySkipsWorker"), test));
         assert!(is_noticed(Mutant("OldReplicaAnswersQuery"), test));
+        let test = a_node_vouches_with_the_published_term_until_its_run_ends;
+        assert!(is_noticed(Mutant("EndedNodeVouches"), test));
     }
 
     #[test]
@@ -652,7 +701,7 @@ mod tests {
             let released = disk.recv_timeout(std::time::Duration::from_secs(20));
             released.unwrap();
         });
-        assert!(intake.take(gets(3)).await);
+        assert!(intake.take_frame(gets(3)).await);
         for waits in [false, false, true] {
             if waits {
                 release.send(()).unwrap();
@@ -668,7 +717,7 @@ mod tests {
         let _in_flight: Vec<_> = (0..10)
             .map(|_| intake.admission.admit(0).unwrap())
             .collect();
-        assert!(intake.take(gets(1)).await);
+        assert!(intake.take_frame(gets(1)).await);
         let answer = results.recv().await.unwrap();
         assert!(matches!(answer.kind, Some(Kind::Failure(_))));
     }
@@ -685,7 +734,7 @@ mod tests {
             report.send(heard).unwrap();
         });
         // As a task, it runs on the runtime's only thread.
-        let reading = tokio::spawn(async move { intake.take(frame).await });
+        let reading = tokio::spawn(async move { intake.take_frame(frame).await });
         reading.await.unwrap();
         assert_eq!(reported.try_recv(), Ok(Ok(())));
         assert!(results.try_recv().is_ok(), "the read is answered");

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{NodeId, Read, ShardId};
-use raft::{Entry, Fetch, Index, ReplicaId, Term};
+use raft::{Entry, Fetch, Index, ReplicaId, Term, Voucher};
 use storage::log::Record;
 use storage::meta::{CheckRecord, Mismatch};
 
@@ -13,10 +13,14 @@ use crate::operation::{Reply, Request};
 use crate::wire::PeerMessage;
 use shard::{Broken, StateMachine};
 
-/// The results of one turn. Different fields may be carried out in any order and concurrently.
-/// Within a field, the order matters.
+/// The results of one turn. The vouchers come first. Other fields may be carried out in any order
+/// and concurrently. Within a field, the order matters.
 #[derive(Default)]
 pub struct Outputs {
+    /// For routers: the replicas whose terms have changed. `None` if one no longer vouches.
+    pub vouchers: Vec<(ShardId, Option<Voucher>)>,
+    /// How many consistent reads have needed no round, because they came with a voucher.
+    pub vouched_reads: u64,
     /// Records to write to the log in one batch and sync.
     pub log: Option<LogWrite>,
     /// Messages to send, in one frame per node. They may be lost.

@@ -77,6 +77,15 @@ pub(super) struct Turn {
     pub(super) outputs: Outputs,
 }
 
+impl Turn {
+    /// For a group that leaves or stops.
+    pub(super) fn withdraw_voucher(&mut self, shard: ShardId) {
+        if !mutant!(AbsentReplicaVouches) {
+            self.outputs.vouchers.push((shard, None));
+        }
+    }
+}
+
 impl Worker {
     /// Creates a worker without groups.
     pub fn new(node: NodeId, tuning: Tuning) -> Self {
@@ -217,6 +226,7 @@ impl Worker {
         if let Some(group @ Group::Running(_)) = self.groups.get_mut(&shard) {
             *group = Group::Stopped(detail.clone());
             self.forget_ticks(shard);
+            turn.withdraw_voucher(shard);
             turn.outputs.stopped.push((shard, detail));
         }
     }

@@ -560,6 +560,13 @@ fn add_node(text: &mut Exposition, metrics: &datanode::Metrics) {
         metrics.work,
     );
     text.add(
+        "minidynamo_vouched_reads_total",
+        "counter",
+        "Consistent reads that the leaders on this node have served without a round of messages, because a follower had vouched for them.",
+        &[],
+        metrics.vouched_reads,
+    );
+    text.add(
         "minidynamo_ttl_deleted_items_total",
         "counter",
         "Expired items that the leaders on this node have deleted.",

@@ -72,6 +72,7 @@ mod undecidable;
 mod undo;
 mod upgrade;
 mod vectors;
+mod vouchers;
 mod widening;
 mod zookeeper_lost;
 mod zookeeper_refusals;

@@ -3,8 +3,9 @@
 //! [`policy`] decides, as a pure state machine: its inputs are outcomes and the time, its output is
 //! the next step. [`run`] executes the steps through the [connection pool](ConnectionPool).
 //! [`first`] makes the first attempt, for several operations at once. [`choice`] orders the replicas.
-//! [`Leaders`] remembers the last known leader of each shard. [`changes`] learns which shards have
-//! new changes. [`ask`] gets the nodes' descriptions of their replicas.
+//! [`vouchers`] spares consistent reads the leader's round. [`Leaders`] remembers the last known
+//! leader of each shard. [`changes`] learns which shards have new changes. [`ask`] gets the nodes'
+//! descriptions of their replicas.
 //!
 //! Two questions determine this code: **may the router send this operation again, and what may it
 //! tell the caller?**
@@ -32,6 +33,8 @@ pub(crate) mod choice;
 pub(crate) mod describe;
 mod detour;
 pub(crate) mod first;
+#[cfg(test)]
+mod mocked;
 pub(crate) mod policy;
 mod repeats;
 pub(crate) mod replicas;
@@ -39,6 +42,7 @@ pub(crate) mod run;
 #[cfg(test)]
 pub(crate) mod testing;
 mod timeouts;
+mod vouchers;
 pub(crate) mod written;
 
 use api::{Error, Reason};
@@ -61,6 +65,7 @@ pub(crate) struct DataNodes {
     repeats: repeats::Repeats,
     /// The shards whose consistent reads go straight to the leader for a while.
     direct_until: Mutex<Recent<ShardId, Instant>>,
+    vouchers: vouchers::Vouchers,
     watches: changes::Watches,
     timeouts: timeouts::Timeouts,
     scheduler: Scheduler,
@@ -76,6 +81,7 @@ impl DataNodes {
             written: written::Written::default(),
             repeats: repeats::Repeats::new(timing.attempt_timeout),
             direct_until: Mutex::new(Recent::new(4096)),
+            vouchers: vouchers::Vouchers::default(),
             watches: changes::Watches::default(),
             timeouts: timeouts::Timeouts::new(timing.describe_timeout),
             scheduler,

@@ -90,6 +90,9 @@ impl Intake {
                 }
             };
         }
+        if let Operation::Read(Read::Voucher) = operation {
+            return self.vouch(shard).map(Admitted::Answered);
+        }
         let mut shortcut = None;
         if let Operation::Read(read) = &mut operation {
             let needs_leader = self.readers.require_backfill(shard, read);

@@ -249,6 +249,7 @@ impl Harness {
         let Some(node) = self.nodes.get_mut(&id) else {
             return;
         };
+        node.readers.board().vouchers.publish(outputs.vouchers);
         if let Some(write) = outputs.log {
             node.write(&write.records);
             node.log.push_back(write);
@@ -495,6 +496,11 @@ impl Harness {
             Ok(other) => panic!("{other:?}"),
             Err(error) => Err(error.reason),
         }
+    }
+
+    /// What a router would get from a node's replica.
+    pub(super) fn voucher(&self, node: NodeId) -> Option<raft::Voucher> {
+        self.nodes[&node].readers.board().vouchers.get(SHARD)
     }
 
     /// Bytes of entries that wait for a node's disks.

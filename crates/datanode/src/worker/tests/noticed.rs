@@ -25,6 +25,8 @@ fn what_was_applied_after_the_store_was_made_durable_stays() {
 fn each_of_these_tests_fails_with_its_mutant() {
     let cases: &[(Mutant, fn())] = &[
 (Mutant("VoucherCoversOtherReads"), shortcuts::a_late_voucher_serves_no_later_read_at_a_deposed_leader),
+(Mutant("TermPublishedLate"), shortcuts::a_replica_publishes_a_new_term_before_its_vote_is_durable),
+(Mutant("AbsentReplicaVouches"), shortcuts::a_replica_that_would_answer_no_heartbeat_has_no_voucher),
 (Mutant("LoggedCountsAsApplied"), shortcuts::a_follower_answers_by_itself_once_it_knows_that_the_index_is_committed),
 (Mutant("OldReplicaHasOwnWrites"), shortcuts::a_follower_with_old_data_does_not_answer_for_any_index),
         (

@@ -4,9 +4,11 @@ use model::NodeId;
 use raft::{Index, Term, Voucher};
 
 use super::ELECTION;
-use super::harness::{Harness, get, put};
+use super::harness::{Harness, SHARD, get, put};
 use crate::operation::Shortcut;
+use crate::tuning::ReadMode;
 use crate::wire::replica_id;
+use crate::worker::Input;
 
 /// A leader and its followers, which all have one item.
 fn written() -> (Harness, NodeId, [NodeId; 2]) {
@@ -31,6 +33,69 @@ fn a_forwarded_read_needs_no_round() {
     harness.settle();
     assert_eq!(harness.value(read).unwrap(), "1");
     assert_eq!(harness.messages(), before);
+}
+
+#[test]
+fn a_published_voucher_spares_the_round_though_its_follower_is_cut_off_lags_or_hangs() {
+    let faults: [fn(&mut Harness, NodeId); 3] = [
+        Harness::cut,
+        |harness, node| harness.hold_applier(node, true),
+        |harness, node| harness.hold_log(node, true),
+    ];
+    for fault in faults {
+        let (mut harness, leader, [follower, _]) = written();
+        fault(&mut harness, follower);
+        harness.settle_write(leader, "a", "2");
+        let before = harness.messages();
+        let voucher = harness.voucher(follower).unwrap();
+        let read = harness.ask_with(leader, get("a"), Shortcut::Vouched(voucher));
+        harness.settle();
+        assert_eq!(harness.value(read).unwrap(), "2");
+        assert_eq!(harness.messages(), before);
+    }
+}
+
+#[test]
+pub(super) fn a_replica_publishes_a_new_term_before_its_vote_is_durable() {
+    let (mut harness, leader, followers) = written();
+    let old = harness.voucher(leader).unwrap().term;
+    harness.pause(leader, true);
+    for node in followers {
+        harness.hold_log(node, true);
+    }
+    harness.ticks(ELECTION);
+    let terms = followers.map(|it| Term(harness.status(it).term));
+    assert!(terms.iter().any(|term| *term > old));
+    assert_eq!(followers.map(|it| harness.voucher(it).unwrap().term), terms);
+}
+
+#[test]
+pub(super) fn a_replica_that_would_answer_no_heartbeat_has_no_voucher() {
+    let shard = SHARD;
+    let detail = "why".to_owned();
+    let answer = Box::new(|()| {});
+    let quarantined = true;
+    for end in [
+        Input::Quarantine { shard, quarantined },
+        Input::ApplyFailed { shard, detail },
+        Input::Remove { shard, answer },
+    ] {
+        let (mut harness, _, [follower, _]) = written();
+        assert!(harness.voucher(follower).is_some());
+        harness.input(follower, end);
+        harness.settle();
+        assert_eq!(harness.voucher(follower), None);
+    }
+}
+
+#[test]
+fn a_node_with_leases_publishes_no_voucher() {
+    let mut harness = Harness::reading(ReadMode::Lease, 3, 1, None);
+    let leader = harness.elect();
+    assert_eq!(
+        harness.others(leader).map(|it| harness.voucher(it)),
+        [None; 2]
+    );
 }
 
 #[test]

@@ -12,13 +12,12 @@ use tokio::time::Instant;
 
 use super::DataNodes;
 use super::policy::{Kind, Limits};
+use super::vouchers::MOST_FOR_VOUCHER;
 
 /// Pause between two rounds over a shard's replicas: initial and maximum.
 const ROUND_BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(200));
 /// After a near replica has failed to serve a read, the router asks the leader for this long.
 const DIRECT_FOR: Duration = Duration::from_secs(5);
-/// Up to so many replicas, the leader and a follower that vouches for a read are a majority.
-const MOST_FOR_VOUCHER: usize = 3;
 const LONGEST_WRITE_WAIT: Duration = Duration::from_secs(3);
 /// What a write may count on, if it shares a lossy link with others.
 const SLOW_BYTES_PER_MILLI: usize = 100;
@@ -70,9 +69,13 @@ impl DataNodes {
                 it.is_suspect = self.pool.is_suspect(it.node, patience);
             }
         }
+        // A near follower vouches for a read that it forwards. With a replica in this process, the
+        // router gets the voucher itself.
+        let wants_voucher =
+            replicas.len() <= MOST_FOR_VOUCHER && !order.iter().any(|it| it.is_local);
         let has_shortcut = matches!(operation, Operation::Read(_))
             && !furthest.is_zero()
-            && (needs != Needs::AllWrites || replicas.len() <= MOST_FOR_VOUCHER);
+            && (needs != Needs::AllWrites || wants_voucher);
         let preference = if kind == Kind::EventualRead {
             Preference::Local
         } else if has_shortcut && self.direct_until.lock().get(&shard) < Some(now) {

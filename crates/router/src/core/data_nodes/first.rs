@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use api::internal::operation::Shortcut;
-use model::{NodeId, Operation, Response, ShardId};
+use model::{Consistency, NodeId, Operation, Response, ShardId};
 use rpc::{Answer, Attempt, Envelope, Few, Outcome, Standing};
 use tokio::time::Instant;
 
@@ -36,6 +36,10 @@ fn is_success(response: &Response) -> bool {
     !matches!(response, Response::Refused(_))
 }
 
+fn is_consistent_read(operation: &Operation) -> bool {
+    matches!(operation, Operation::Read(read) if read.consistency() == Consistency::Strong)
+}
+
 pub(super) fn command_bytes(operation: &Operation) -> usize {
     match operation {
         Operation::Command(command) => command.bytes().len(),
@@ -57,11 +61,15 @@ impl DataNodes {
             return Few::new();
         };
         let mut order = self.in_order(place, sample, needs, at);
-        let shortcut = self.shortcut(shard, &mut order, needs, at);
+        let mut shortcut = self.shortcut(shard, &mut order, needs, at);
         let hopeful = order.first().filter(|it| !it.is_suspect && at < deadline);
         let Some(&Standing { node, .. }) = hopeful else {
             return operations.iter().map(|_| First::Open(None)).collect();
         };
+        if shortcut.is_none() && is_consistent_read(sample) {
+            let voucher = self.voucher(shard, &order, at, deadline).await;
+            shortcut = voucher.map(Shortcut::from);
+        }
         let envelope = Envelope {
             shortcut,
             ..self.envelope(shard)
@@ -136,16 +144,14 @@ mod tests {
 
     use api::internal::PeerFrame;
     use api::{Error, Reason};
-    use environment::{Environment, Scheduler};
     use locks::Mutex;
     use model::Command;
-    use rpc::ConnectionPool;
-    use rpc::local::{Answers, Caller, LocalNode, LocalNodes, LocalStream};
+    use rpc::local::{Answers, Caller, LocalNode, LocalStream};
 
     use super::*;
+    use crate::core::data_nodes::mocked;
     use crate::core::data_nodes::policy::AfterSplit;
     use crate::core::data_nodes::run::{End, Request, Reread};
-    use crate::core::timing::Timing;
 
     const NODE: NodeId = NodeId(1);
 
@@ -183,22 +189,8 @@ mod tests {
     async fn write_three(
         answers: Vec<Option<Result<Response, Error>>>,
     ) -> (Vec<Result<Response, Reason>>, Vec<usize>) {
-        let (local, script) = (
-            LocalNodes::default(),
-            Arc::new(Mutex::new((answers.into(), Vec::new()))),
-        );
-        let _offer = local.offer(
-            NODE,
-            "here:1".to_owned(),
-            Arc::new(Node(Arc::clone(&script))),
-        );
-        let pool = ConnectionPool::new(Environment::default().network, rpc::Timing::default());
-        let pool = pool.with_local(local);
-        pool.set_members([(NODE, "here:1")].into_iter());
-        while !(pool.standings(&[NODE], Instant::now(), Duration::MAX)).all(|it| it.is_local) {
-            tokio::task::yield_now().await;
-        }
-        let nodes = DataNodes::new(pool, Scheduler::default(), &Timing::default());
+        let script = Arc::new(Mutex::new((answers.into(), Vec::new())));
+        let (nodes, _offers) = mocked::connect(&[NODE], |_| Node(Arc::clone(&script))).await;
         let (shard, deadline) = (ShardId::new(1, 0), Instant::now() + Duration::from_secs(5));
         let write = |key: &'static str| {
             let key = model::Key::new(key.into()).unwrap();

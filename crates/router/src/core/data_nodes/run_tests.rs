@@ -4,15 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use api::internal::PeerFrame;
-use environment::{Environment, Scheduler};
 use futures::future::join_all;
 use locks::Mutex;
 use model::{Command, Consistency, IndexWrite, Key, Read, Upkeep};
-use rpc::ConnectionPool;
-use rpc::local::{Answers, Caller, LocalNode, LocalNodes, LocalStream};
+use rpc::local::{Answers, Caller, LocalNode, LocalStream};
 
 use super::*;
-use crate::core::timing::Timing;
+use crate::core::data_nodes::mocked;
 
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 const MILLI: Duration = Duration::from_millis(1);
@@ -49,6 +47,10 @@ impl LocalNode for Node {
 impl LocalStream for Stream {
     fn take(&self, _: Envelope, operations: &[Operation], _: u32, caller: &mut dyn Caller) {
         for operation in operations {
+            if *operation == Operation::Read(Read::Voucher) {
+                caller.answer(Answer::new(Err(Error::invalid("kind", "no voucher"))));
+                continue;
+            }
             let number = caller.wait(operation).unwrap();
             self.node.received.fetch_add(1, Relaxed);
             let Some(time) = (self.node.speed)(self.node.id, number) else {
@@ -69,22 +71,13 @@ impl LocalStream for Stream {
 
 /// Each client sends the operation 20 times. Returns the number of repeats, and the longest request.
 async fn load(speed: Speed, clients: u32, operation: Operation) -> (u32, Duration) {
-    let (local, received) = (LocalNodes::default(), Arc::<AtomicU32>::default());
-    let node = |id| {
-        Arc::new(Node {
-            id,
-            speed,
-            received: Arc::clone(&received),
-        })
+    let received = Arc::<AtomicU32>::default();
+    let node = |id| Node {
+        id,
+        speed,
+        received: Arc::clone(&received),
     };
-    let _offers = NODES.map(|it| local.offer(it, "here:1".to_owned(), node(it)));
-    let pool = ConnectionPool::new(Environment::default().network, rpc::Timing::default());
-    let pool = pool.with_local(local);
-    pool.set_members(NODES.into_iter().map(|it| (it, "here:1")));
-    while !(pool.standings(&NODES, Instant::now(), Duration::MAX)).all(|it| it.is_local) {
-        tokio::task::yield_now().await;
-    }
-    let nodes = DataNodes::new(pool, Scheduler::default(), &Timing::default());
+    let (nodes, _offers) = mocked::connect(&NODES, node).await;
     let client = async |_| {
         let mut longest = Duration::ZERO;
         for _ in 0..20 {

@@ -290,6 +290,12 @@ impl Node {
         self.options.listen.to_string()
     }
 
+    /// The consistent reads that it has served by a voucher.
+    pub async fn vouched_reads(&self) -> u64 {
+        let metrics = self.running.as_ref().unwrap().metrics();
+        metrics().await.vouched_reads
+    }
+
     /// Lets a router call this node directly.
     pub fn share_process_with(&self, router: &mut Options) {
         router.local_nodes = self.options.local_nodes.clone();
