@@ -32,9 +32,10 @@ use crate::backup_keys::KeyFiles;
 use crate::backup_store::SimulatedStore;
 use crate::disks::{Death, NodeDisks};
 use crate::drill::Collector;
+use crate::fault::Kind;
 use crate::functions::SimulatedFunctions;
 use crate::host::{Exit, Host};
-use crate::invariants::{CutOnlyWhenShort, Disks, FoundLog, Invariants, Rest};
+use crate::invariants::{CutOnlyWhenShort, Disks, FoundLog, Invariants, Rest, VouchersAreCurrent};
 use crate::network::{HostId, Regions, SimulatedNetwork};
 use crate::probe::{Leaders, Tamper};
 use crate::reports::Witness;
@@ -108,6 +109,8 @@ pub struct Cluster {
     hosts: BTreeMap<HostId, Host>,
     disks: BTreeMap<HostId, NodeDisks>,
     routers: BTreeSet<HostId>,
+    /// The hosts whose next process has the level of the last release.
+    not_upgraded: BTreeSet<HostId>,
     /// Replicas whose node has lost its log. They may no longer take part in their groups.
     without_log: BTreeSet<(HostId, ShardId)>,
     has_harmed_log: bool,
@@ -131,6 +134,10 @@ impl Cluster {
         let mut hosts = BTreeSet::from([CLIENTS, OPERATOR]);
         hosts.extend(&node_hosts);
         hosts.extend(&routers);
+        let mut not_upgraded = BTreeSet::new();
+        if scenario.has_fault(Kind::Upgrade) {
+            not_upgraded.extend(node_hosts.iter().chain(&routers));
+        }
         let limits = settings::limits(seed, scenario);
         let hosts = hosts
             .into_iter()
@@ -148,6 +155,9 @@ impl Cluster {
         let splits = scenario.workload.splits;
         if splits.is_some() {
             invariants.check_splits();
+        }
+        if scenario.is_paired {
+            invariants.add(VouchersAreCurrent);
         }
         if let Some(space) = scenario.change_log_bytes {
             invariants.add(CutOnlyWhenShort::new(space));
@@ -187,6 +197,7 @@ impl Cluster {
             hosts,
             disks,
             routers,
+            not_upgraded,
             without_log: BTreeSet::new(),
             processes: BTreeMap::new(),
             has_harmed_log: false,
@@ -238,6 +249,13 @@ impl Cluster {
     /// The hosts of the data nodes.
     pub fn nodes(&self) -> Vec<HostId> {
         self.disks.keys().copied().collect()
+    }
+
+    /// The hosts with a replica of this shard.
+    pub fn hosts_of(&self, shard: ShardId) -> Vec<HostId> {
+        let has_replica = |disks: &NodeDisks| disks.hosted().is_ok_and(|it| it.contains(&shard));
+        let nodes = self.disks.iter().filter(|(_, disks)| has_replica(disks));
+        nodes.map(|(host, _)| *host).collect()
     }
 
     /// The hosts of the routers.

@@ -20,6 +20,8 @@
 //! | `stops-end` | it stops once the shards can spare it, if it is cut off, or if all nodes are asked |
 //! | `sick-node-steps-aside` | soon after a disk became sick, its node leads nothing, and consistent reads succeed |
 //! | `sick-leaders-stay` | while all disks are slow or hang, each shard keeps its leader |
+//! | `reads-pass-sick-followers` | beside a sick follower, each consistent read succeeds within 1 s, and few wait for it |
+//! | `vouchers-are-used` | before and after that, nearly all of them have a voucher |
 //! | `busy-tables-widen` | after nodes have joined, none leads more than 1.3 times its share of a busy table |
 //! | `width-is-bounded` | load gives no table more than eight shards for each node |
 //! | `calm-tables-stay` | idle, pinned and scanned tables keep their shards, and so does one with a hot key |
@@ -37,6 +39,7 @@ mod full_link;
 mod function;
 mod load;
 mod sick_disks;
+mod sick_followers;
 mod sick_stops;
 mod stopping;
 mod tables;
@@ -127,6 +130,7 @@ impl Script {
             Drill::Stopping => self.stop_after_each_yes().await,
             Drill::SickDisks => self.sicken_disks_in_turn().await,
             Drill::SickStops => self.stop_beside_sick_disks().await,
+            Drill::SickFollowers => self.sicken_followers_in_turn().await,
             Drill::CutLink => self.cut_links_in_turn().await,
             Drill::Widening => self.widen_under_load().await,
         }

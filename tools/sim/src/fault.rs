@@ -238,4 +238,14 @@ kinds! {
     PowerRegion = "power of a region",
     /// Some connections of a data node deliver nothing, and the others go on.
     StallConnections = "connections stalled",
+    /// A leader exchanges no messages of Raft with the others, and its clock is so slow that it does
+    /// not notice.
+    StrandLeader = "leader stranded",
+    /// The same for the next leader in a joint configuration. The voter that leaves stays with it.
+    StrandInMove = "leader stranded in a move",
+    /// The same for the next leader that proposes a split.
+    StrandInSplit = "leader stranded in a split",
+    /// A process of the last release's level is stopped, and starts with the current one. In a
+    /// scenario with this fault, all processes begin with the old level.
+    Upgrade = "process upgraded",
 }

@@ -14,6 +14,7 @@
 //! | `members` | Raft §6; thesis, 4 | every turn; against ZooKeeper several times per second |
 //! | `replicas_run` | replicas don't stop without a reason | every turn |
 //! | `quiesced_level` | CockroachDB's quiescence | every turn |
+//! | `vouchers_current` | reads without a round | every turn, if routers are paired |
 //! | `bounded` | limits of memory and log | memory: every turn; log size: every crash, every five seconds, after settling |
 //! | `available_has_led`, `deletion_is_final` | tables | several times per second |
 //! | `no_orphans`, `no_residue` | tables | after settling |
@@ -58,6 +59,7 @@ mod replicas_run;
 mod state_machine_safety;
 mod stored;
 mod timestamps;
+mod vouchers_current;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -76,6 +78,7 @@ pub use self::found::FoundLog;
 pub(crate) use self::found::{records, records_at_rest};
 pub(crate) use self::no_intents::{intents, ledger_entries};
 pub(crate) use self::stored::name_of;
+pub use self::vouchers_current::VouchersAreCurrent;
 use crate::network::HostId;
 use crate::znodes::tables_of;
 
@@ -89,6 +92,8 @@ pub struct Turn<'a> {
     pub worker: &'a Worker,
     /// The outputs of the turn.
     pub outputs: &'a Outputs,
+    /// The vouchers that the worker has published, this turn included.
+    pub published: &'a BTreeMap<ShardId, raft::Voucher>,
     /// The node's state store.
     pub store: &'a MemoryStore,
     /// Whether a disk fault has hit this process.

@@ -14,6 +14,7 @@ mod hunt;
 mod ledger;
 mod regions;
 mod splits;
+mod stranded;
 
 use std::collections::BTreeMap;
 
@@ -25,6 +26,7 @@ use self::deletion::Deletion;
 use self::hunt::Hunt;
 use self::ledger::Losses;
 use self::splits::Waiting;
+use self::stranded::Ambush;
 use crate::cluster::{CLIENTS, Cluster};
 use crate::fault::Kind;
 use crate::network::{HostId, Quality};
@@ -50,6 +52,7 @@ pub struct Nemesis {
     losses: Option<Losses>,
     deletion: Option<Deletion>,
     waiting: Option<Waiting>,
+    ambush: Option<Ambush>,
     /// The shard whose leader dies when a damaged replica has stopped for its successor.
     doomed_repair: Option<ShardId>,
     counts: BTreeMap<&'static str, u64>,
@@ -70,6 +73,7 @@ enum Undo {
     Network,
     Far,
     Messages,
+    Stranding,
     Speed(HostId),
     Space(HostId),
     Kill(HostId),
@@ -99,6 +103,7 @@ impl Nemesis {
             losses: None,
             deletion: None,
             waiting: None,
+            ambush: None,
             doomed_repair: None,
             counts: BTreeMap::new(),
         }
@@ -137,6 +142,7 @@ impl Nemesis {
             deletion.go_on(cluster, &mut self.rng);
         }
         self.watch_splits(cluster);
+        self.watch_moves(cluster);
         self.watch_repair(cluster);
         if self.alone && !self.running.is_empty() {
             self.next = now + RECOVERY;

@@ -2,15 +2,21 @@
 //! and loses, duplicates and reorders single messages between replicas. It also delays and
 //! duplicates the requests of routers.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod leaders;
+mod vouchers;
+
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use datanode::operation::{Reply, ReplySink, Request, ShardResult};
 use datanode::wire::PeerMessage;
-use datanode::worker::{ApplyJob, Input, Outputs, Worker};
+use datanode::worker::{Input, Outputs, Worker};
 use locks::Mutex;
-use model::{Command, NodeId, Operation, Refusal, Response, ShardId, Upkeep};
+use model::{Command, Level, NodeId, Operation, Refusal, Response, ShardId, Upkeep};
 
+pub use self::leaders::{Joint, Leaders};
+pub use self::vouchers::Vouched;
+use self::vouchers::Vouchers;
 use crate::disks::NodeDisks;
 use crate::invariants::{Invariants, Turn};
 use crate::network::HostId;
@@ -42,6 +48,8 @@ pub struct Tampering {
 #[derive(Clone)]
 pub struct Tamper {
     state: Arc<Mutex<State>>,
+    /// All messages between these hosts and the others are lost.
+    stranded: Arc<Mutex<Vec<HostId>>>,
 }
 
 struct State {
@@ -60,6 +68,7 @@ impl Tamper {
         };
         Self {
             state: Arc::new(Mutex::new(state)),
+            stranded: Arc::default(),
         }
     }
 
@@ -68,83 +77,24 @@ impl Tamper {
         self.state.lock().now = tampering;
     }
 
+    /// Loses all messages between these hosts and the others. Returns false, and does nothing, if
+    /// some hosts are stranded already.
+    pub fn strand(&self, hosts: &[HostId]) -> bool {
+        let mut stranded = self.stranded.lock();
+        let is_first = stranded.is_empty();
+        if is_first {
+            stranded.extend(hosts);
+        }
+        is_first
+    }
+
+    pub fn end_stranding(&self) {
+        self.stranded.lock().clear();
+    }
+
     /// The number of lost, duplicated and delayed messages so far.
     pub fn counts(&self) -> BTreeMap<&'static str, u64> {
         self.state.lock().counts.clone()
-    }
-}
-
-/// The last elected leader of each shard, and what leaders have done. Clones share their state.
-#[derive(Clone, Default)]
-pub struct Leaders(Arc<Mutex<Seen>>);
-
-#[derive(Default)]
-struct Seen {
-    elected: BTreeMap<ShardId, (u64, HostId)>,
-    lease_reads: BTreeMap<(HostId, ShardId), u64>,
-    lease_reads_in_all: u64,
-    snapshots: BTreeMap<HostId, u64>,
-    proposed_split: Option<(HostId, ShardId)>,
-}
-
-impl Seen {
-    fn note_lease_reads(&mut self, place: (HostId, ShardId), count: u64) {
-        let before = self.lease_reads.insert(place, count).unwrap_or(0);
-        // A restarted process counts from 0 again.
-        self.lease_reads_in_all += count.checked_sub(before).unwrap_or(count);
-    }
-}
-
-impl Leaders {
-    pub fn shards(&self) -> Vec<ShardId> {
-        self.0.lock().elected.keys().copied().collect()
-    }
-
-    /// The latest leader of a shard, with its term.
-    pub fn of(&self, shard: ShardId) -> Option<(u64, HostId)> {
-        self.0.lock().elected.get(&shard).copied()
-    }
-
-    /// The number of shards of which a child has had a leader.
-    pub fn splits(&self) -> u64 {
-        let parents = self.shards().into_iter().filter_map(ShardId::parent);
-        parents.collect::<BTreeSet<_>>().len() as u64
-    }
-
-    /// A leader that has proposed to split its shard since the last call.
-    pub fn take_proposed_split(&self) -> Option<(HostId, ShardId)> {
-        self.0.lock().proposed_split.take()
-    }
-
-    /// The number of turns in which a leader answered reads because of its lease. Empty without
-    /// leases.
-    pub fn counts(&self) -> BTreeMap<&'static str, u64> {
-        let count = self.0.lock().lease_reads_in_all;
-        let counted = (count > 0).then_some(("reads by a lease", count));
-        counted.into_iter().collect()
-    }
-
-    /// The number of whole snapshots that a node has got.
-    pub fn snapshots_for(&self, host: HostId) -> u64 {
-        self.0.lock().snapshots.get(&host).copied().unwrap_or(0)
-    }
-
-    fn look(&self, host: HostId, worker: &Worker, outputs: &Outputs) {
-        let mut seen = self.0.lock();
-        for job in &outputs.apply {
-            if matches!(job, ApplyJob::Install { .. }) {
-                *seen.snapshots.entry(host).or_default() += 1;
-            }
-        }
-        for (shard, replica) in worker.replicas() {
-            let (term, known) = (replica.term().0, seen.elected.get(&shard));
-            if replica.role() == raft::Role::Leader && known.is_none_or(|known| known.0 < term) {
-                seen.elected.insert(shard, (term, host));
-            }
-            if replica.lease_reads() > 0 {
-                seen.note_lease_reads((host, shard), replica.lease_reads());
-            }
-        }
     }
 }
 
@@ -153,11 +103,13 @@ impl Leaders {
 pub struct Probe {
     host: HostId,
     process: u64,
+    level: Level,
     disks: NodeDisks,
     invariants: Invariants,
     tamper: Tamper,
     leaders: Leaders,
     held: Arc<Mutex<Held>>,
+    vouchers: Arc<Mutex<Vouchers>>,
 }
 
 #[derive(Default)]
@@ -242,6 +194,7 @@ impl Probe {
     pub fn new(
         host: HostId,
         process: u64,
+        level: Level,
         disks: NodeDisks,
         invariants: Invariants,
         tamper: Tamper,
@@ -250,11 +203,13 @@ impl Probe {
         Self {
             host,
             process,
+            level,
             disks,
             invariants,
             tamper,
             leaders,
             held: Arc::default(),
+            vouchers: Arc::default(),
         }
     }
 
@@ -265,7 +220,7 @@ impl Probe {
         };
         match &**command {
             Command::Upkeep(upkeep) if matches!(**upkeep, Upkeep::Split { .. }) => {
-                self.leaders.0.lock().proposed_split = Some((self.host, request.shard));
+                self.leaders.note_proposed_split(self.host, request.shard);
             }
             Command::Write { .. }
             | Command::TransactWrite { .. }
@@ -317,6 +272,20 @@ impl Probe {
         }
         outputs.send.retain(|_, messages| !messages.is_empty());
     }
+
+    /// Loses the messages between the stranded hosts and the others.
+    fn keep_to_own_side(&self, outputs: &mut Outputs) {
+        let stranded = self.tamper.stranded.lock();
+        if stranded.is_empty() {
+            return;
+        }
+        let is_reached = |node: &NodeId| {
+            let host = self.leaders.host_of(*node);
+            host.is_some_and(|it| stranded.contains(&it)) == stranded.contains(&self.host)
+        };
+        outputs.send.retain(|node, _| is_reached(node));
+        outputs.signs.retain(is_reached);
+    }
 }
 
 impl datanode::Probe for Probe {
@@ -324,6 +293,7 @@ impl datanode::Probe for Probe {
     fn for_one_worker(&self) -> Option<Arc<dyn datanode::Probe>> {
         Some(Arc::new(Self {
             held: Arc::default(),
+            vouchers: Arc::default(),
             ..self.clone()
         }))
     }
@@ -368,20 +338,31 @@ impl datanode::Probe for Probe {
         if !late.is_empty() {
             inputs.push(Input::Requests(late));
         }
+        self.vouchers.lock().note_inputs(inputs);
     }
 
     fn turned(&self, worker: &Worker, outputs: &mut Outputs) {
+        // For 0.7.0: its nodes give routers no vouchers.
+        if self.level == Level::FLOOR {
+            outputs.vouchers.clear();
+        }
+        let mut vouchers = self.vouchers.lock();
+        vouchers.note_published(outputs);
         let turn = Turn {
             host: self.host,
             node: worker.node(),
             process: self.process,
             worker,
             outputs,
+            published: &vouchers.published,
             store: self.disks.store(),
             disks_failed: self.disks.have_failed(),
         };
         self.invariants.turned(&turn);
         self.leaders.look(self.host, worker, outputs);
+        vouchers.count(worker, outputs, self.level, &self.leaders);
+        drop(vouchers);
         self.tamper(outputs);
+        self.keep_to_own_side(outputs);
     }
 }

@@ -72,6 +72,8 @@ const COMPARED: u8 = 6;
 
 /// The deadline for starting the cluster and creating its tables, in microseconds.
 const SETUP: u64 = 120_000_000;
+/// How much longer the faults may last for [`Scenario::must_vouch`], in microseconds.
+const VOUCHES: u64 = 180_000_000;
 /// The deadline for serving everything again after the last fault, in microseconds.
 const SERVES_AGAIN: u64 = 30_000_000;
 /// The deadline for settling after the last fault, in microseconds.
@@ -155,6 +157,7 @@ impl<'a> Run<'a> {
         while self.cluster.now_micros() < end {
             self.step(true)?;
         }
+        self.go_on_until_vouched()?;
         self.nemesis.end(&mut self.cluster);
         self.wait("operators-end", SETUP, |run| !run.cluster.is_operated())?;
         let healed = self.cluster.now_micros();
@@ -196,6 +199,21 @@ impl<'a> Run<'a> {
         self.wait("eventual-reads-at-rest", CLIENTS_END, |run| {
             run.phase() >= COMPARED
         })
+    }
+
+    /// Continues the faults until the vouchers have met all that the scenario is about.
+    fn go_on_until_vouched(&mut self) -> Result<(), Failure> {
+        let end = self.cluster.now_micros() + VOUCHES;
+        for &case in self.scenario.must_vouch {
+            while self.cluster.leaders.vouched(case) == 0 {
+                if self.cluster.now_micros() >= end {
+                    let detail = format!("there are no {}", case.name());
+                    return Err(self.failure("vouchers-are-used", detail));
+                }
+                self.step(true)?;
+            }
+        }
+        Ok(())
     }
 
     fn come_to_rest(&mut self, patience: u64) -> Result<(), Failure> {
@@ -340,6 +358,11 @@ impl<'a> Run<'a> {
             let workers: Vec<_> = workers
                 .map(|worker| worker.work(workload.clone()))
                 .collect();
+            let readers = (0..routers.len()).filter(|_| workload.has_readers);
+            let readers = readers.filter_map(|router| {
+                Some(worker(9300 + router as u64)?.read_through(router, &workload))
+            });
+            let readers: Vec<_> = readers.collect();
             let tellers = (0..workload.tellers).filter_map(|number| worker(2000 + number));
             let tellers: Vec<_> = tellers
                 .map(|teller| teller.tell(workload.clone()))
@@ -388,6 +411,7 @@ impl<'a> Run<'a> {
             let (.., batches, replay) = futures::join!(
                 futures::future::join_all(churners),
                 futures::future::join_all(workers),
+                futures::future::join_all(readers),
                 futures::future::join_all(tellers),
                 futures::future::join_all(keepers),
                 futures::future::join_all(pulses),

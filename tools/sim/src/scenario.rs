@@ -22,6 +22,7 @@ pub use self::drills::Drill;
 use crate::backup_keys::Beginning;
 use crate::fault::Kind;
 use crate::network::Regions;
+use crate::probe::Vouched;
 use crate::rng::Rng;
 use crate::workload::{Churn, Transactions, WorkTable, Workload};
 
@@ -72,6 +73,8 @@ pub struct Scenario {
     pub replace_millis: Option<u64>,
     /// How leaders confirm consistent reads.
     pub read_mode: ReadMode,
+    /// The faults go on until routers' vouchers have met each of these cases.
+    pub must_vouch: &'static [Vouched],
     /// Only what clients see counts, not the invariants that look into the nodes.
     pub clients_only: bool,
 }
@@ -81,6 +84,11 @@ impl Scenario {
     /// course instead of random faults.
     pub fn is_large(&self) -> bool {
         self.nodes >= 100
+    }
+
+    pub fn has_fault(&self, kind: Kind) -> bool {
+        let mut faults = self.faults.iter();
+        faults.any(|&(listed, weight)| listed == kind && weight > 0)
     }
 
     /// Whether some clients must be served in a fixed time.
@@ -115,10 +123,7 @@ impl Scenario {
     /// moves. For a single shard, it is enough if its leader and one router have the same wrong
     /// time.
     pub fn clocks_refuse_millis(&self) -> u64 {
-        let has = |kinds: &[Kind]| {
-            let mut faults = self.faults.iter();
-            faults.any(|(kind, weight)| *weight > 0 && kinds.contains(kind))
-        };
+        let has = |kinds: &[Kind]| kinds.iter().any(|kind| self.has_fault(*kind));
         if has(&[Kind::WrongTime, Kind::BriefWrongTime])
             || has(&[Kind::NodeHour]) && has(&[Kind::RouterHour])
         {
@@ -221,6 +226,11 @@ pub fn all() -> Vec<Scenario> {
         drills::sick_stops(),
         drills::widening(),
         paired::servers(),
+        paired::vouchers(),
+        paired::vouchers_in_moves(),
+        paired::vouchers_in_splits(),
+        paired::vouchers_in_upgrade(),
+        paired::sick_followers(),
         large::hundred_nodes(),
         large::hundred_nodes_busy(),
     ]
@@ -251,6 +261,7 @@ fn base(name: &'static str, about: &'static str) -> Scenario {
         workload: Workload {
             tables: vec![table("work", 8)],
             clients: 8,
+            has_readers: false,
             keys: 24,
             apart: false,
             think_millis: 100,
@@ -303,6 +314,7 @@ fn base(name: &'static str, about: &'static str) -> Scenario {
         recovery_millis: None,
         replace_millis: None,
         read_mode: ReadMode::Quorum,
+        must_vouch: &[],
         clients_only: false,
     }
 }
@@ -355,6 +367,11 @@ fn everything() -> Scenario {
         | Kind::CutRegion
         | Kind::PowerRegion
         | Kind::StallConnections
+        // Only for vouchers.
+        | Kind::StrandLeader
+        | Kind::StrandInMove
+        | Kind::StrandInSplit
+        | Kind::Upgrade
         // Only for nodes with leases.
         | Kind::SlightDrift
         | Kind::PauseBehindCut

@@ -21,6 +21,7 @@ mod neighbours;
 mod presence;
 mod pulse;
 mod purge;
+mod readers;
 mod scan;
 mod sdk;
 mod splits;
@@ -78,6 +79,8 @@ pub struct Workload {
     pub tables: Vec<WorkTable>,
     /// The number of clients.
     pub clients: u64,
+    /// Each router also has a client that only reads (see `workload::readers`).
+    pub has_readers: bool,
     /// The number of keys in each table.
     pub keys: u64,
     /// Each client has its own keys, so that clients don't conflict.

@@ -64,6 +64,7 @@ fn the_same_seed_gives_the_same_trace() {
         "backup-races",
         "splits",
         "servers",
+        "vouchers",
     ];
     let digests = each(&scenarios, |scenario| {
         let (first, second) = (report("7", scenario), report("7", scenario));

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use datanode::DataNodeService;
 use environment::{Environment, Scheduler};
+use model::Level;
 
 use super::settings::{self, log_options};
 use super::{Cluster, InFlight, OPERATOR};
@@ -47,6 +48,24 @@ impl Cluster {
         self.hosts.insert(id, host);
     }
 
+    pub fn not_upgraded(&self) -> Vec<HostId> {
+        self.not_upgraded.iter().copied().collect()
+    }
+
+    /// Asks a host's process to end. The next one has the current level.
+    pub fn upgrade(&mut self, id: HostId) {
+        self.not_upgraded.remove(&id);
+        self.ask_to_end(id);
+    }
+
+    fn level_of(&self, id: HostId) -> Level {
+        if self.not_upgraded.contains(&id) {
+            Level::FLOOR
+        } else {
+            Level::CURRENT
+        }
+    }
+
     fn process(&mut self, id: HostId, environment: Environment, exit: Exit) -> Process {
         let number = self.new_process(id);
         let node = self.node_options(id, number, environment.clone());
@@ -76,6 +95,7 @@ impl Cluster {
         let disks = self.disks.get(&id)?;
         let coordination = self.ensemble.client(u64::from(id.0), process);
         let mut options = datanode::Options::new(coordination, "/data".into(), id.at(NODE_PORT));
+        options.level = self.level_of(id);
         options.tuning = self.tuning.clone();
         // A node may have another number of workers after each restart.
         options.tuning.workers = [1, 1, 2, 3][process as usize % 4];
@@ -91,6 +111,7 @@ impl Cluster {
             options.probe = Some(Arc::new(Probe::new(
                 id,
                 process,
+                options.level,
                 disks.clone(),
                 self.invariants.clone(),
                 self.tamper.clone(),
@@ -112,6 +133,7 @@ impl Cluster {
         }
         let coordination = self.ensemble.client(u64::from(id.0), process);
         let mut options = router::Options::new(coordination, id.at(ROUTER_PORT));
+        options.level = self.level_of(id);
         options.timing = self.timing.clone();
         options.split_bytes = self.split_bytes;
         if self.drill == Some(Drill::Widening) {

@@ -164,7 +164,7 @@ impl Script {
     }
 
     /// The latest term and leader of each shard.
-    async fn leaders(&self) -> Vec<(u64, HostId)> {
+    pub(super) async fn leaders(&self) -> Vec<(u64, HostId)> {
         self.with_cluster(|cluster| {
             let shards = cluster.leaders.shards().into_iter();
             shards.filter_map(|it| cluster.leaders.of(it)).collect()

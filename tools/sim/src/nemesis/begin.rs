@@ -9,6 +9,7 @@ use super::coordinators::Coordinators;
 use super::deletion::Deletion;
 use super::hunt::Hunt;
 use super::ledger::Losses;
+use super::stranded::Ambush;
 use super::{Nemesis, Undo, both_ways};
 use crate::backup_store::StoreFaults;
 use crate::cluster::{CLIENTS, Cluster, Command};
@@ -16,7 +17,7 @@ use crate::disks::Death;
 use crate::fault::Kind;
 use crate::host::Speed;
 use crate::network::{HostId, Quality};
-use crate::probe::Tampering;
+use crate::probe::{Tampering, Vouched};
 use crate::znodes::tables_of;
 
 /// One hour in milliseconds.
@@ -73,6 +74,13 @@ impl Nemesis {
                 let millis = 50 + self.rng.around(1_500);
                 self.pause(cluster, at.node, millis)
             }
+            Kind::StrandLeader => self.strand_any_leader(cluster),
+            Kind::StrandInMove => {
+                self.ambush.get_or_insert(Ambush::Waits);
+                // It counts when it hits one.
+                false
+            }
+            Kind::Upgrade => self.upgrade(cluster),
             Kind::PauseBehindCut => self.pause_behind_cut(cluster, at.node),
             Kind::RestartBehindCut => self.restart_behind_cut(cluster),
             Kind::StopBehindCut => self.stop_behind_cut(cluster, at.node),
@@ -161,6 +169,7 @@ impl Nemesis {
             | Kind::RoutersDieInSplit
             | Kind::OutageInSplit
             | Kind::FullDiskInSplit
+            | Kind::StrandInSplit
             | Kind::RecoverInSplit => {
                 self.wait_for_split(kind);
                 // It counts when it hits one.
@@ -280,6 +289,20 @@ impl Nemesis {
         up > 0
     }
 
+    /// A second process waits until the first has vouched beside an old leader.
+    fn upgrade(&mut self, cluster: &mut Cluster) -> bool {
+        let old = cluster.not_upgraded();
+        let has_begun = old.len() < cluster.servers().len();
+        if has_begun && cluster.leaders.vouched(Vouched::AtOldLevel) == 0 {
+            return false;
+        }
+        let Some(&host) = self.rng.pick(&old) else {
+            return false;
+        };
+        cluster.upgrade(host);
+        true
+    }
+
     fn harm_log(&mut self, cluster: &mut Cluster, node: HostId, whole: bool) -> bool {
         // After a loss of power, damage to the last batch can't be told from a torn end.
         let death = if whole { Death::Power } else { Death::Process };
@@ -344,22 +367,28 @@ impl Nemesis {
     }
 
     pub(super) fn cut(&mut self, cluster: &Cluster, pairs: Vec<(HostId, HostId)>) -> bool {
-        let new = pairs
-            .iter()
-            .filter(|(a, b)| cluster.network.cut(*a, *b, true));
-        let new = new.count();
-        self.until(cluster, 50, 8_000, Undo::Join(pairs));
-        new > 0
+        let millis = self.rng.between(50, 8_000);
+        self.cut_for(cluster, pairs, millis)
     }
 
-    fn cut_off(&mut self, cluster: &Cluster, node: HostId, pairs: Vec<(HostId, HostId)>) -> bool {
-        let millis = self.rng.between(50, 8_000);
+    pub(super) fn cut_for(
+        &mut self,
+        cluster: &Cluster,
+        pairs: Vec<(HostId, HostId)>,
+        millis: u64,
+    ) -> bool {
         let new = pairs
             .iter()
             .filter(|(a, b)| cluster.network.cut(*a, *b, true));
         let new = new.count();
         self.until(cluster, millis, millis, Undo::Join(pairs));
-        self.cut_coordination(cluster, node, millis, millis) || new > 0
+        new > 0
+    }
+
+    fn cut_off(&mut self, cluster: &Cluster, node: HostId, pairs: Vec<(HostId, HostId)>) -> bool {
+        let millis = self.rng.between(50, 8_000);
+        let is_new = self.cut_for(cluster, pairs, millis);
+        self.cut_coordination(cluster, node, millis, millis) || is_new
     }
 
     pub(super) fn cut_coordination(
@@ -431,7 +460,7 @@ impl Nemesis {
         true
     }
 
-    fn slow(&mut self, cluster: &mut Cluster, kind: Kind, node: HostId) -> bool {
+    pub(super) fn slow(&mut self, cluster: &mut Cluster, kind: Kind, node: HostId) -> bool {
         let usual = Speed::default();
         let Some(host) = cluster.host(node) else {
             return false;

@@ -43,6 +43,7 @@ impl Nemesis {
             Undo::Network => cluster.network.set_quality(Quality::default()),
             Undo::Far => cluster.network.bring_near(),
             Undo::Messages => cluster.tamper.set(Tampering::default()),
+            Undo::Stranding => cluster.tamper.end_stranding(),
             Undo::Speed(host) => {
                 if let Some(host) = cluster.host(host) {
                     host.speed = Speed::default();

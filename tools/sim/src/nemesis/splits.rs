@@ -41,7 +41,9 @@ impl Nemesis {
         let kind = waiting.kind;
         if let Some((leader, shard)) = proposed {
             let delay = match kind {
-                Kind::PowerInSplit | Kind::RecoverInSplit => self.rng.between(0, START),
+                Kind::PowerInSplit | Kind::RecoverInSplit | Kind::StrandInSplit => {
+                    self.rng.between(0, START)
+                }
                 _ => 0,
             };
             waiting.due.get_or_insert((now + delay, leader, shard));
@@ -63,13 +65,10 @@ impl Nemesis {
         leader: HostId,
         shard: ShardId,
     ) -> bool {
-        let mut hosts = cluster.nodes();
-        hosts.retain(|host| {
-            let hosted = cluster.disks(*host).and_then(|it| it.hosted().ok());
-            hosted.is_some_and(|it| it.contains(&shard))
-                && (*host != leader
-                    || !matches!(kind, Kind::NodeMissesSplit | Kind::FullDiskInSplit))
-        });
+        let mut hosts = cluster.hosts_of(shard);
+        if matches!(kind, Kind::NodeMissesSplit | Kind::FullDiskInSplit) {
+            hosts.retain(|host| *host != leader);
+        }
         let Some(&one) = self.rng.pick(&hosts) else {
             return false;
         };
@@ -87,6 +86,7 @@ impl Nemesis {
                 self.until(cluster, 3_000, 6_000, Undo::Space(one));
                 self.down(cluster, &[one], Death::Process, 500, 2_000)
             }
+            (Kind::StrandInSplit, _) => self.strand_in(cluster, shard, leader),
             (Kind::RoutersDieInSplit, _) => {
                 let routers = cluster.routers();
                 self.down(cluster, &routers, Death::Process, 10, 1_000)

@@ -19,6 +19,7 @@ pub enum Drill {
     Stopping,
     SickDisks,
     SickStops,
+    SickFollowers,
     Widening,
 }
 
