@@ -343,10 +343,22 @@ def patch(place: Place) -> Call:
     return counting(on_table(place, "PatchItem", has(Outcome="REPLACED"), **patch_members(place, own)), place, [own])
 
 
+def batch_replace(place: Place, entries: Sequence[Json]) -> Call:
+    def is_right(response: Json) -> bool:
+        return [it.get("Outcome") for it in response.get("Results", [])] == ["REPLACED"] * len(entries)
+
+    return on_table(place, "BatchReplaceItem", is_right, Entries=entries)
+
+
 def batch_insert(place: Place) -> Call:
     keys = place.new_keys(BATCH_ITEMS)
-    write = on_table(place, "BatchInsertItem", has(Outcomes=["INSERTED"] * len(keys)), Items=records(keys))
+    write = batch_replace(place, [{"InsertItem": {"Item": it}} for it in records(keys)])
     return writing(write, keys[0], record(keys[0]))
+
+
+def batch_patch(place: Place) -> Call:
+    keys = [place.own_key(partition=it) for it in range(BATCH_ITEMS)]
+    return counting(batch_replace(place, [{"PatchItem": patch_members(place, it)} for it in keys]), place, keys)
 
 
 def transaction(place: Place, keys: Sequence[Json], *others: Json) -> Call:

@@ -13,6 +13,7 @@
 //! | `CreateBackup` | creates a second backup |
 
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 use crate::retry_policy::Kind;
 
@@ -22,7 +23,8 @@ use crate::retry_policy::Kind;
 /// * reads, including a `SELECT`;
 /// * writes with an identity, such as a transaction with a `ClientRequestToken`;
 /// * `BatchWriteItem`, which has no conditions and returns no items;
-/// * `BatchInsertItem`, which replaces no item, and reports one that it has written as equal.
+/// * `BatchReplaceItem`, if it holds for each entry. An insert replaces no item, and reports one that
+///   it has written as equal.
 pub fn is_repeatable(operation: &str, request: &str) -> bool {
     kind_of(operation, request.as_bytes()) != Kind::Once
 }
@@ -69,7 +71,7 @@ pub(crate) fn kind_of(operation: &str, request: &[u8]) -> Kind {
         "ExecuteStatement" if members().is_select() => Kind::Read,
 
         // These have the same effect twice, and the second answer is true too.
-        "BatchInsertItem" | "BatchWriteItem" | "EndChanges" => Kind::Write,
+        "BatchWriteItem" | "EndChanges" => Kind::Write,
 
         // The cluster recognises these by their identity.
         "ExecuteTransaction" | "TransactWriteItems" if is_token(members().client_request_token) => {
@@ -81,6 +83,7 @@ pub(crate) fn kind_of(operation: &str, request: &[u8]) -> Kind {
             Kind::Write
         }
         "PatchItem" | "ReplaceItem" => members().kind_of_replacement(),
+        "BatchReplaceItem" => members().kind_of_entries(),
 
         _ if mutant!(AnyWriteRepeated) => Kind::Write,
         _ => Kind::Once,
@@ -100,6 +103,16 @@ struct Members {
     client_token: Option<String>,
     dry_run: bool,
     request_id: RequestId,
+    entries: Vec<Entry>,
+}
+
+/// An entry of `BatchReplaceItem`.
+#[derive(Deserialize)]
+enum Entry {
+    #[serde(rename = "InsertItem")]
+    Insert(IgnoredAny),
+    #[serde(rename = "ReplaceItem", alias = "PatchItem")]
+    Replacement(Members),
 }
 
 #[derive(Default, Deserialize)]
@@ -124,6 +137,19 @@ impl Members {
         } else {
             Kind::Once
         }
+    }
+
+    /// The entry that allows the least decides.
+    fn kind_of_entries(&self) -> Kind {
+        let kind = |entry: &Entry| match entry {
+            Entry::Insert(_) => Kind::Write,
+            Entry::Replacement(members) => members.kind_of_replacement(),
+        };
+        let is_present = |wanted: &Kind| self.entries.iter().any(|it| kind(it) == *wanted);
+        let strictest = [Kind::Once, Kind::Write, Kind::Read]
+            .into_iter()
+            .find(is_present);
+        strictest.unwrap_or(Kind::Once)
     }
 }
 
@@ -153,7 +179,22 @@ mod tests {
                 Once,
             ),
             ("BatchWriteItem", "{}", Write),
-            ("BatchInsertItem", "{}", Write),
+            ("BatchReplaceItem", "{}", Once),
+            (
+                "BatchReplaceItem",
+                r#"{"Entries":[{"PatchItem":{"DryRun":true}}]}"#,
+                Read,
+            ),
+            (
+                "BatchReplaceItem",
+                r#"{"Entries":[{"PatchItem":{"DryRun":true}},{"InsertItem":{}}]}"#,
+                Write,
+            ),
+            (
+                "BatchReplaceItem",
+                r#"{"Entries":[{"InsertItem":{}},{"ReplaceItem":{}}]}"#,
+                Once,
+            ),
             ("TransactWriteItems", token, Write),
             ("TransactWriteItems", r#"{"ClientRequestToken":null}"#, Once),
             ("TransactWriteItems", r#"{"ClientToken":"a"}"#, Once),

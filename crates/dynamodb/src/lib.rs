@@ -12,6 +12,7 @@
 //! | `read`, `write` | those on one item, also as parts of batches and transactions |
 //! | `page` | `Query` and `Scan` |
 //! | `batch`, `transaction` | those on several items |
+//! | `replace` | our own conditional writes, alone and in batches |
 //! | `partiql` | statements |
 //! | `search` | `SearchVectors` |
 //! | `table`, `expiry`, `tags`, `resource_policy` | those on tables and their settings, and restores |
@@ -55,7 +56,7 @@ pub mod error;
 pub mod expiry;
 mod expression;
 pub mod index;
-pub mod insert;
+mod insert;
 pub mod item_file;
 pub mod job;
 pub mod json;

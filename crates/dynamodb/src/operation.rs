@@ -44,7 +44,7 @@ macro_rules! operations {
 operations! {
     BatchExecuteStatement,
     BatchGetItem,
-    BatchInsertItem,
+    BatchReplaceItem,
     BatchWriteItem,
     BeginChanges,
     CreateBackup,
@@ -159,7 +159,7 @@ impl OperationName {
     pub fn is_own(self) -> bool {
         matches!(
             self,
-            Self::BatchInsertItem
+            Self::BatchReplaceItem
                 | Self::BeginChanges
                 | Self::EndChanges
                 | Self::GetChanges
@@ -217,7 +217,7 @@ impl OperationName {
             | Self::Scan
             | Self::SearchVectors
             | Self::TransactGetItems => Right::Read,
-            Self::BatchInsertItem
+            Self::BatchReplaceItem
             | Self::BatchWriteItem
             | Self::DeleteItem
             | Self::PatchItem

@@ -8,17 +8,21 @@
 //! patch that is too large for a condition goes the way of `ReplaceItem`. So does one without a list
 //! of paths, which takes all differences of its images.
 //!
+//! An *insert* is an entry of a [batch] that expects no item. The router puts the item on condition that
+//! its key is free, and reads only if that fails. So an absent item costs what a put costs.
+//!
 //! Values can't show whose write has changed an item. So a request may name its [`RequestId`]. Its
 //! shard then applies it once, and tells a repetition what became of the first attempt.
 
+pub mod batch;
 mod merge;
 mod patch;
 pub mod paths;
 
 use items::{Encoded, EncodedItem, KeySchema, Op, Path, Program, UpdateError};
 use model::{
-    Action, Condition, Consistency, Image, RequestId, Table, TableName, Update, VersionedValue,
-    Write, limits,
+    Action, Condition, Consistency, Features, Image, RequestId, Table, TableName, Update,
+    VersionedValue, Write, limits,
 };
 use serde::{Deserialize, Serialize};
 
@@ -28,18 +32,19 @@ use crate::cost::Wanted;
 use crate::json::Json;
 use crate::read::GetItem;
 use crate::write::{Change, WriteItem};
-use crate::{Error, Exception, attribute, job, key, member, table, table_name};
+use crate::{Error, Exception, attribute, index, job, key, member, table, table_name};
 
 /// No item has this version.
 pub const NEVER: Condition = Condition::VersionIs(u64::MAX);
 
-/// A request of either operation.
+/// A request of either operation, or an insert.
 #[derive(Debug, Clone)]
 pub struct ReplaceItem {
     /// Policies judge a whole item as this read and this write, and a patch as the write alone.
     pub(crate) get: GetItem,
     pub(crate) write: WriteItem,
-    table_id: String,
+    /// `None` for an insert, which takes whichever table has the name.
+    table_id: Option<String>,
     extent: Extent,
     /// It only says what it would do.
     pub is_dry_run: bool,
@@ -108,6 +113,15 @@ pub enum Verdict {
 impl ReplaceItem {
     /// `ReplaceItem`. A missing `ExpectedItem` or `Item` stands for "no item".
     pub fn whole(request: &Json<'_>) -> Result<Self, Error> {
+        Self::whole_in(table_name::parse(request)?, request)
+    }
+
+    /// `PatchItem`
+    pub fn patch(request: &Json<'_>) -> Result<Self, Error> {
+        Self::patch_in(table_name::parse(request)?, request)
+    }
+
+    fn whole_in(table: TableName, request: &Json<'_>) -> Result<Self, Error> {
         check_member_sizes(request)?;
         let item = |name| request.get(name).map(attribute::parse_item).transpose();
         let wanted = item("Item")?;
@@ -117,7 +131,7 @@ impl ReplaceItem {
             is_plain_value,
             overwrites: flag(request, "Overwrite")?,
         };
-        let mut parsed = Self::deleting(request, extent)?;
+        let mut parsed = Self::with_common_members(table, request, extent)?;
         if let Some(wanted) = wanted {
             parsed.write.change = Change::Put;
             parsed.write.item = wanted;
@@ -125,25 +139,55 @@ impl ReplaceItem {
         Ok(parsed)
     }
 
-    /// `PatchItem`
-    pub fn patch(request: &Json<'_>) -> Result<Self, Error> {
+    fn patch_in(table: TableName, request: &Json<'_>) -> Result<Self, Error> {
         check_member_sizes(request)?;
         let patch = Patch::parse(request, flag(request, "Overwrite")?)?;
         let key = attribute::parse_item(member::required(request, "Key")?)?;
         let condition = patch.condition(key.iter().next().map_or("", |(name, _)| name));
         let update = patch.update();
-        let mut parsed = Self::deleting(request, Extent::Paths(patch))?;
+        let mut parsed = Self::with_common_members(table, request, Extent::Paths(patch))?;
         parsed.write.change = Change::Update(update);
         parsed.write.condition = condition;
         Ok(parsed)
     }
 
+    /// An insert has only `Item`. It would not heed a member such as `DryRun`, so it refuses others.
+    fn insert(table: TableName, request: &Json<'_>) -> Result<Self, Error> {
+        let json = member::required(request, "Item")?;
+        if request.as_object()?.len() > 1 {
+            return Err(Error::validation("InsertItem takes only Item"));
+        }
+        let item = attribute::parse_item(json)?;
+        let extent = Extent::Whole {
+            expected: None,
+            is_plain_value: job::is_plain_value(&item),
+            overwrites: false,
+        };
+        let mut parsed = Self::deleting(table, item, extent);
+        parsed.write.change = Change::Put;
+        Ok(parsed)
+    }
+
     /// Reads what both operations have. Its write deletes the item.
-    fn deleting(request: &Json<'_>, extent: Extent) -> Result<Self, Error> {
-        let table = table_name::parse(request)?;
+    fn with_common_members(
+        table: TableName,
+        request: &Json<'_>,
+        extent: Extent,
+    ) -> Result<Self, Error> {
         let key = attribute::parse_item(member::required(request, "Key")?)?;
         let id = request.get("RequestId");
         Ok(Self {
+            table_id: Some(member::required(request, "TableId")?.as_str()?.to_owned()),
+            is_dry_run: flag(request, "DryRun")?,
+            id: id.map(request_id).transpose()?,
+            is_repeated: id.map_or(Ok(false), |it| flag(it, "IsRepeated"))?,
+            ..Self::deleting(table, key, extent)
+        })
+    }
+
+    /// A request without options, whose write deletes the item.
+    fn deleting(table: TableName, key: EncodedItem, extent: Extent) -> Self {
+        Self {
             write: WriteItem {
                 table: table.clone(),
                 change: Change::Delete,
@@ -161,12 +205,12 @@ impl ReplaceItem {
                 projection: None,
                 capacity: Wanted::default().capacity,
             },
-            table_id: member::required(request, "TableId")?.as_str()?.to_owned(),
+            table_id: None,
             extent,
-            is_dry_run: flag(request, "DryRun")?,
-            id: id.map(request_id).transpose()?,
-            is_repeated: id.map_or(Ok(false), |it| flag(it, "IsRepeated"))?,
-        })
+            is_dry_run: false,
+            id: None,
+            is_repeated: false,
+        }
     }
 
     /// The table's name.
@@ -178,15 +222,25 @@ impl ReplaceItem {
         matches!(self.extent, Extent::Paths(_))
     }
 
-    /// Whether its [write](Self::write) has the whole condition, so that no read must come first.
-    pub fn needs_no_read(&self) -> bool {
-        matches!(&self.extent, Extent::Paths(patch) if patch.has_few_paths())
-            && self.write.condition.check_condition().is_ok()
+    pub(crate) fn is_insert(&self) -> bool {
+        self.table_id.is_none()
     }
 
-    /// The write. That of a whole item has no condition yet. Fails unless the request fits this table.
+    /// Whether its [write](Self::write) has the whole condition, and goes out before any read.
+    pub fn writes_first(&self, write: &Write, features: &Features) -> bool {
+        match &self.extent {
+            _ if self.is_dry_run => false,
+            Extent::Paths(patch) => {
+                patch.has_few_paths() && self.write.condition.check_condition().is_ok()
+            }
+            // An item that does not fit an index may equal one that the table had before that index.
+            Extent::Whole { .. } => self.is_insert() && index::check(write, features).is_ok(),
+        }
+    }
+
+    /// The write. That of `ReplaceItem` has no condition yet. Fails unless the request fits this table.
     pub fn write(&self, table: &Table) -> Result<Write, Error> {
-        if table::uuid(table.id) != self.table_id {
+        if (self.table_id.as_ref()).is_some_and(|id| *id != table::uuid(table.id)) {
             let message = format!(
                 "table {} has another TableId: it was deleted and created again",
                 table.name
@@ -206,7 +260,13 @@ impl ReplaceItem {
         if self.write.item.size() > limits::MAX_ITEM_BYTES && !may_be_larger {
             return Err(too_large());
         }
-        let write = self.write.write(schema)?;
+        let mut write = self.write.write(schema)?;
+        if self.is_insert() {
+            if !mutant!(InsertWithoutCondition) {
+                write.condition = Condition::NotExists;
+            }
+            return Ok(write);
+        }
         let of_expected = expected
             .as_ref()
             .map(|it| key::of_item(it, schema))

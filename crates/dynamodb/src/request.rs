@@ -10,7 +10,6 @@ use crate::access::Right;
 use crate::backup::{BackupArn, CreateBackup, ListBackups, UpdateContinuousBackups};
 use crate::batch::{BatchGetItem, BatchWriteItem};
 use crate::expiry::UpdateTimeToLive;
-use crate::insert::BatchInsertItem;
 use crate::job::changes::OnChanges;
 use crate::job::{Kind, List, NewJob};
 use crate::json::Json;
@@ -18,6 +17,7 @@ use crate::page::ReadPage;
 use crate::partiql::{BatchExecuteStatement, ExecuteStatement, ExecuteTransaction};
 use crate::read::GetItem;
 use crate::replace::ReplaceItem;
+use crate::replace::batch::BatchReplaceItem;
 use crate::resource_policy::ChangePolicy;
 use crate::search::SearchVectors;
 use crate::stream::{DescribeStream, GetRecords, GetShardIterator, ListStreams};
@@ -45,7 +45,7 @@ pub enum OnItems<'r> {
     Search(SearchVectors),
     BatchGet(BatchGetItem<'r>),
     BatchWrite(BatchWriteItem<'r>),
-    BatchInsert(BatchInsertItem),
+    BatchReplace(BatchReplaceItem),
     TransactGet(TransactGetItems),
     TransactWrite(TransactWriteItems),
     Statement(ExecuteStatement<'r>),
@@ -126,7 +126,7 @@ impl<'r> Request<'r> {
             Name::SearchVectors => items(I::Search(SearchVectors::parse(json)?)),
             Name::BatchGetItem => items(I::BatchGet(BatchGetItem::parse(json)?)),
             Name::BatchWriteItem => items(I::BatchWrite(BatchWriteItem::parse(json)?)),
-            Name::BatchInsertItem => items(I::BatchInsert(BatchInsertItem::parse(json)?)),
+            Name::BatchReplaceItem => items(I::BatchReplace(BatchReplaceItem::parse(json)?)),
             Name::TransactGetItems => items(I::TransactGet(TransactGetItems::parse(json)?)),
             Name::TransactWriteItems => items(I::TransactWrite(TransactWriteItems::parse(json)?)),
             Name::ExecuteStatement => items(I::Statement(ExecuteStatement::parse(json)?)),
@@ -226,7 +226,7 @@ impl OnItems<'_> {
             Self::Search(it) => (one(&it.table), Right::Read),
             Self::BatchGet(it) => (it.tables().collect(), Right::Read),
             Self::BatchWrite(it) => (it.tables().collect(), Right::Write),
-            Self::BatchInsert(it) => (one(&it.table), Right::Write),
+            Self::BatchReplace(it) => (one(&it.table), Right::Write),
             Self::TransactGet(it) => (it.tables().collect(), Right::Read),
             Self::TransactWrite(it) => (it.tables().collect(), Right::Write),
             Self::Statement(it) => (one(&it.statement.table), it.statement.right()),

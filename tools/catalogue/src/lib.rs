@@ -2303,9 +2303,21 @@ catalogue! {
         caught_by: Test("router"),
     }
     InsertWithoutCondition "insert-without-condition" {
-        mistake: "`BatchInsertItem` writes an item whose key is taken.",
+        mistake: "`BatchReplaceItem` inserts an item whose key is taken.",
         violates: "an import replaces no item unasked",
         needs: "an item that the table has with other content",
+        caught_by: Test("router"),
+    }
+    FirstEntryClearsBatch "first-entry-clears-batch" {
+        mistake: "`BatchReplaceItem` judges no entry after one that policies allow.",
+        violates: "an entry needs the permissions of its single call",
+        needs: "a denied entry after an allowed one",
+        caught_by: Test("router"),
+    }
+    UnknownEntryIsUnprocessed "unknown-entry-is-unprocessed" {
+        mistake: "`BatchReplaceItem` reports an entry with an unknown outcome as unprocessed.",
+        violates: "an unprocessed entry was not written",
+        needs: "a write without an answer",
         caught_by: Test("router"),
     }
     ReplaceWithoutCondition "replace-without-condition" {

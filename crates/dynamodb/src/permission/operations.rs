@@ -3,8 +3,9 @@
 use super::{Need, Resource, Subject, on_items};
 use crate::access::Right;
 use crate::backup::BackupArn;
-use crate::cost::Wanted;
+use crate::insert::BatchInsertItem;
 use crate::job::Kind;
+use crate::replace::ReplaceItem;
 use crate::request::{OnBackups, OnItems, OnTables, Request};
 use crate::stream::StreamName;
 use crate::table::inherit::Pending;
@@ -29,7 +30,8 @@ impl Request<'_> {
     /// All that a request of this operation needs.
     ///
     /// `ExecuteTransaction` has one need for each statement, in order. `BatchExecuteStatement` has
-    /// none, because [each statement](Need::of_batch_statement) gets its own verdict.
+    /// none, because [each statement](Need::of_batch_statement) gets its own verdict. So does
+    /// [each entry](ReplaceItem::needs) of `BatchReplaceItem`.
     pub fn needs(&self, operation: Name) -> Vec<Need> {
         match self {
             Self::Items(request) => of_items(operation, request),
@@ -39,18 +41,34 @@ impl Request<'_> {
     }
 }
 
+impl ReplaceItem {
+    /// What it needs, alone or as an entry of a batch.
+    pub fn needs(&self) -> Vec<Need> {
+        let needs = if self.is_insert() {
+            on_items::batch_insert(&BatchInsertItem {
+                table: self.table().clone(),
+                items: vec![self.write.item.clone()],
+            })
+        } else if self.is_patch() {
+            vec![on_items::write(&self.write)]
+        } else {
+            vec![on_items::get(&self.get), on_items::write(&self.write)]
+        };
+        let within = |need: Need| need.within(None, self.get.capacity);
+        needs.into_iter().map(within).collect()
+    }
+}
+
 fn of_items(operation: Name, request: &OnItems<'_>) -> Vec<Need> {
     use on_items::{get, write};
     let statement = |statement: &_| on_items::statement(statement, operation);
     let (needs, capacity) = match request {
         OnItems::Get(it) => (vec![get(it)], it.capacity),
         OnItems::Write(it) => (vec![write(it)], it.wanted.capacity),
-        OnItems::Replace(it) if it.is_patch() => (vec![write(&it.write)], it.get.capacity),
-        OnItems::Replace(it) => (vec![get(&it.get), write(&it.write)], it.get.capacity),
+        OnItems::Replace(it) => return it.needs(),
         OnItems::Page(it) => (vec![on_items::page(it)], it.capacity),
         OnItems::BatchGet(it) => (on_items::batch_get(it), it.capacity),
         OnItems::BatchWrite(it) => (on_items::batch_write(it), it.wanted.capacity),
-        OnItems::BatchInsert(it) => (on_items::batch_insert(it), Wanted::default().capacity),
         OnItems::TransactGet(it) => (it.reads.iter().map(get).collect(), it.capacity),
         OnItems::TransactWrite(it) => (it.actions.iter().map(write).collect(), it.wanted.capacity),
         OnItems::Statement(it) => (vec![statement(&it.statement)], it.wanted.capacity),
@@ -58,7 +76,7 @@ fn of_items(operation: Name, request: &OnItems<'_>) -> Vec<Need> {
             it.statements.iter().map(statement).collect(),
             it.wanted.capacity,
         ),
-        OnItems::Statements(_) => return Vec::new(),
+        OnItems::Statements(_) | OnItems::BatchReplace(_) => return Vec::new(),
         OnItems::Search(it) => {
             let need = Need::of_table(operation, it.table.clone());
             return vec![need.in_index(Some(&it.index)).searching()];

@@ -331,7 +331,7 @@ mod tests {
             .filter(|(a, b)| a != b)
         {
             let unlisted = json!({"ExpectedItem": expected, "Item": wanted});
-            let differences = paths::differences(&item(expected).decode(), &item(wanted).decode());
+            let differences = paths::differences(&item(expected), &item(wanted));
             let mut listed = unlisted.clone();
             listed["Paths"] = differences.iter().map(paths::text).collect();
             for overwrites in [false, true] {

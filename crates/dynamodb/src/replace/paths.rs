@@ -3,10 +3,9 @@
 //! Lists and sets are single values, so these paths have no list positions. In their text, dots join
 //! the names, and any name may be in double quotes: `price`, `address.city`, `labels."a.b"`.
 
-use std::collections::BTreeSet;
+use items::{Attributes, EncodedItem, Path, Step, Value, ValueRef, View, limits};
 
-use items::{Attributes, Path, Step, Value, limits};
-
+use super::merge::{Pair, differing};
 use crate::{Error, attribute};
 
 /// The paths in one list of a request. A statement of `bulk` is too short to name more.
@@ -143,15 +142,15 @@ pub fn set(item: &mut Attributes, path: &Path, value: Option<Value>) -> Option<(
 }
 
 /// The [few differences](few_differences) of two items, or else the attributes that differ.
-pub fn differences(first: &Attributes, second: &Attributes) -> Vec<Path> {
+pub fn differences(first: &EncodedItem, second: &EncodedItem) -> Vec<Path> {
     few_differences(first, second).unwrap_or_else(|| {
-        let names = differing_names(first, second);
+        let names = differing(first, second).into_keys();
         names.map(Path::attribute).collect()
     })
 }
 
 /// [All differences](for_each_difference) of two items. `None` if no request could list them.
-pub fn few_differences(first: &Attributes, second: &Attributes) -> Option<Vec<Path>> {
+pub fn few_differences(first: &EncodedItem, second: &EncodedItem) -> Option<Vec<Path>> {
     let mut found = Some(Vec::new());
     let mut bytes = 0;
     for_each_difference(first, second, |path| {
@@ -170,40 +169,30 @@ pub fn few_differences(first: &Attributes, second: &Attributes) -> Option<Vec<Pa
 ///
 /// A map that both items have is not among them, but its members are. A map that only one item has
 /// is followed by its members.
-pub fn for_each_difference(first: &Attributes, second: &Attributes, mut visit: impl FnMut(&Path)) {
-    for name in differing_names(first, second) {
-        let mut path = Path::attribute(name);
-        visit_within(&mut path, first.get(name), second.get(name), &mut visit);
+pub fn for_each_difference(
+    first: &EncodedItem,
+    second: &EncodedItem,
+    mut visit: impl FnMut(&Path),
+) {
+    for (name, pair) in differing(first, second) {
+        visit_within(&mut Path::attribute(name), pair, &mut visit);
     }
 }
 
-/// `first` and `second` are the different values at `path`.
-fn visit_within(
-    path: &mut Path,
-    first: Option<&Value>,
-    second: Option<&Value>,
-    visit: &mut impl FnMut(&Path),
-) {
-    if members(first).is_none() || members(second).is_none() {
+/// `pair` has the different values at `path`.
+fn visit_within(path: &mut Path, pair: Pair<'_>, visit: &mut impl FnMut(&Path)) {
+    let [first, second] = [pair.expected, pair.wanted].map(|it| match it.map(ValueRef::view) {
+        Some(View::M(members)) => Some(members),
+        _ => None,
+    });
+    if first.is_none() || second.is_none() {
         visit(path);
     }
-    let empty = Attributes::new();
-    let first = members(first).unwrap_or(&empty);
-    let second = members(second).unwrap_or(&empty);
-    for name in differing_names(first, second) {
-        path.steps.push(Step::Member(name.clone()));
-        visit_within(path, first.get(name), second.get(name), visit);
+    for (name, pair) in differing(first.into_iter().flatten(), second.into_iter().flatten()) {
+        path.steps.push(Step::Member(name.to_owned()));
+        visit_within(path, pair, visit);
         path.steps.pop();
     }
-}
-
-fn differing_names<'a>(
-    first: &'a Attributes,
-    second: &'a Attributes,
-) -> impl Iterator<Item = &'a String> {
-    let names: BTreeSet<_> = first.keys().chain(second.keys()).collect();
-    let differs = |name: &&String| first.get(*name) != second.get(*name);
-    names.into_iter().filter(differs)
 }
 
 fn members(value: Option<&Value>) -> Option<&Attributes> {
@@ -247,7 +236,8 @@ mod tests {
         ] {
             let item = |count: usize| {
                 let members = (0..count).map(|it| (it.to_string(), Value::Null));
-                Attributes::from([(name.to_owned(), Value::M(members.collect()))])
+                let map = Value::M(members.collect());
+                EncodedItem::encode(&Attributes::from([(name.to_owned(), map)]))
             };
             let listed = differences(&item(0), &item(count));
             assert_eq!(listed.len(), found);
@@ -263,7 +253,7 @@ mod tests {
         let item = |text: &str| {
             let text = text.replace('\'', "\"");
             let json = Json::parse(text.as_bytes()).unwrap();
-            attribute::parse_item(&json).unwrap().decode()
+            attribute::parse_item(&json).unwrap()
         };
         let first = item(
             "{'both':{'M':{'a':{'N':'1'},'b':{'N':'1'}}},'list':{'L':[{'N':'1'}]},'same':{'N':'1'}}",

@@ -1,6 +1,6 @@
 // Puts, inserts or deletes many items.
 
-import { describeTable, dynamodb } from "../api.js";
+import { Failure, describeTable, dynamodb } from "../api.js";
 import { MOST_ATTEMPTS, backOff, forEach, withRetries } from "../work.js";
 
 /** @typedef {import("./values.js").Item} Item */
@@ -102,9 +102,12 @@ export function writeAll(table, writes, stop, written) {
  */
 export function insertAll(table, items, stop, written, conflict) {
   return sendAll(table, items, stop, async (batch) => {
-    const { Outcomes } = await dynamodb("BatchInsertItem", { TableName: table.TableName, Items: batch });
-    const having = (/** @type {string[]} */ ...outcomes) => batch.filter((_, at) => outcomes.includes(Outcomes[at]));
-    written(having("INSERTED", "UNCHANGED").length);
+    /** @type {{Results: {Outcome: string, Error?: {Reason: string, Message: string}}[]}} */
+    const { Results } = await dynamodb("BatchReplaceItem", { TableName: table.TableName, Entries: batch.map((Item) => ({ InsertItem: { Item } })) });
+    const having = (/** @type {string[]} */ ...outcomes) => batch.filter((_, at) => outcomes.includes(Results[at].Outcome));
+    written(having("REPLACED", "UNCHANGED").length);
+    const refusal = Results.find((it) => it.Error)?.Error;
+    if (refusal) throw new Failure(refusal.Reason, refusal.Message);
     for (const item of having("CONFLICT")) conflict(item);
     return having("UNPROCESSED", "UNKNOWN");
   });

@@ -4,6 +4,7 @@
 //! client retries within its timeout. A long command can also [wait](Call::repeated_for) for a router
 //! to return. After an unknown outcome, both repeat only what [`client::is_repeatable`] allows.
 
+pub(super) mod batch;
 pub(super) mod fallback;
 
 use std::fmt::Display;
@@ -11,8 +12,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::{Client, Reason};
-use dynamodb::Exception;
 pub(super) use dynamodb::OperationName as Operation;
+use dynamodb::{Exception, item_file};
 use environment::jittered;
 use futures::future::BoxFuture;
 use model::Backoff;
@@ -61,6 +62,16 @@ impl Call {
             client: client.clone(),
             operation: operation.name(),
             request: request.to_string(),
+            repeat_for: Duration::ZERO,
+        }
+    }
+
+    /// The same for the text of a request with items. If it is long, its numbers get exponents.
+    pub(super) fn with_items(client: &Client, operation: Operation, request: String) -> Self {
+        Self {
+            client: client.clone(),
+            operation: operation.name(),
+            request: item_file::with_exponents(request.as_bytes()).unwrap_or(request),
             repeat_for: Duration::ZERO,
         }
     }
@@ -228,13 +239,13 @@ mod tests {
     #[test]
     fn the_client_repeats_each_operation_that_only_reads() {
         use Operation::{
-            BatchExecuteStatement, BatchInsertItem, BatchWriteItem, EndChanges, ExecuteStatement,
+            BatchExecuteStatement, BatchWriteItem, EndChanges, ExecuteStatement,
             ExecuteTransaction, GetChanges,
         };
         for &operation in Operation::ALL {
             let expected = match operation {
                 BatchExecuteStatement | ExecuteStatement | ExecuteTransaction => false,
-                BatchInsertItem | BatchWriteItem | EndChanges | GetChanges => true,
+                BatchWriteItem | EndChanges | GetChanges => true,
                 _ => operation.right() == dynamodb::access::Right::Read,
             };
             assert_eq!(

@@ -6,8 +6,8 @@
 //!
 //! 1. The command checks or computes all lines, and copies them to a private file, the [`plan`].
 //! 2. It shows the [`preview`], and asks.
-//! 3. It [writes](mod@write) each line of the plan with a conditional [`call`]. So it writes exactly what it
-//!    has shown, and holds only the items of its running calls.
+//! 3. It [writes](mod@write) each line of the plan with a conditional [`call`], and many calls share a
+//!    batch. So it writes exactly what it has shown, and holds only the items of its running calls.
 //!
 //! Values can't show that a client has deleted a restored item again. So the [`journal`] notes each
 //! line before its write and after it, and a later run writes no finished line. That run still
@@ -31,7 +31,9 @@ pub(super) mod next;
 pub(super) mod plan;
 pub(super) mod preview;
 pub(super) mod progress;
+mod request;
 mod reread;
+mod room;
 pub(super) mod tally;
 pub(super) mod target;
 #[cfg(test)]

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::support::{Cli, Directory, Http, Output, Process, binary, eventually, free_port, root};
+use crate::support::{
+    Cli, Directory, Http, Output, Process, binary, dev, eventually, free_port, root,
+};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_later_seed_replaces_items_and_an_import_loses_none_unasked() {
@@ -133,6 +135,63 @@ async fn losses_need_their_flag(cli: &Cli, router: &str, file: &str, lines: &[St
     assert_eq!(advised.code, 0, "{advised:?}");
     let exported = cli.ok(&["export", "piped"]).await;
     assert!((90..120).all(|seen| exported.contains(&format!(r#""seen":{{"N":"{seen}"}}"#))));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keep_existing_puts_each_item_that_it_may_not_compare() {
+    const SECRET: &str = "a-secret-that-is-long-enough-for-a-test";
+    let directory = Directory::of_this_test();
+    let write = |name: &str, text: String| {
+        let path = directory.path().join(name);
+        fs::write(&path, text).unwrap();
+        path.display().to_string()
+    };
+    let policy = json!({ "Version": "2012-10-17", "Statement": [
+        { "Effect": "Allow", "Action": ["dynamodb:DescribeTable", "dynamodb:PutItem"], "Resource": "*" },
+        { "Effect": "Allow", "Action": "dynamodb:Batch*", "Resource": "*", "Condition": {
+            "ForAllValues:StringEquals": { "dynamodb:LeadingKeys": "compared" },
+        }},
+    ]});
+    write("putter", policy.to_string());
+    let keys = format!(
+        "key = [
+            {{ id = 'admin', rights = 'admin', secret = '{SECRET}' }},
+            {{ id = 'putter', policies = ['putter'], secret = '{SECRET}' }},
+        ]"
+    );
+    let mut server = dev(&directory)
+        .with_variable("MINIDYNAMO_NODES", "1")
+        .with_variable("MINIDYNAMO_ACCESS_KEYS", &write("keys.toml", keys));
+    server.start().await;
+    let run = async |key: &str, arguments: &[&str]| {
+        let mut command = tokio::process::Command::new(binary());
+        command.env("MINIDYNAMO_KEY", format!("{key}:{SECRET}"));
+        command.args(["--router", server.address()]).args(arguments);
+        Output::from(command.output().await.unwrap())
+    };
+    let file = |name: &str, ids: &[&str]| {
+        let lines = ids
+            .iter()
+            .map(|id| json!({ "id": id, "file": name }).to_string());
+        write(name, lines.collect::<Vec<_>>().join("\n"))
+    };
+    run("admin", &["create-table", "birds", "--key=id:S"]).await;
+    run("admin", &["import", "birds", &file("old", &["taken"])]).await;
+
+    let new = file("new", &["absent", "compared", "taken"]);
+    let import = ["import", "birds", &new, "--output=json"];
+    let kept = run("putter", &[&import[..], &["--keep-existing"]].concat()).await;
+    assert_eq!(kept.code, 0, "{kept:?}");
+    for count in [r#""imported":2"#, r#""skipped":1"#] {
+        assert!(kept.stdout.contains(count), "{kept:?}");
+    }
+    let exported = run("admin", &["export", "birds"]).await.stdout;
+    for (id, file) in [("absent", "new"), ("compared", "new"), ("taken", "old")] {
+        let item = json!({ "file": { "S": file }, "id": { "S": id } });
+        assert!(exported.contains(&item.to_string()), "{exported}");
+    }
+    let stopped = run("putter", &import[..3]).await;
+    stopped.assert_failed(1, "--keep-existing, which needs PutItem");
 }
 
 #[tokio::test(flavor = "multi_thread")]

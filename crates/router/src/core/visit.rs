@@ -40,7 +40,7 @@ impl Operation {
     /// Whether it can read several items at once, or write them.
     pub(crate) fn is_batch(&self) -> bool {
         use OperationName::{
-            BatchExecuteStatement, BatchGetItem, BatchInsertItem, BatchWriteItem,
+            BatchExecuteStatement, BatchGetItem, BatchReplaceItem, BatchWriteItem,
             ExecuteTransaction, TransactWriteItems,
         };
         match self {
@@ -48,7 +48,7 @@ impl Operation {
                 matches!(it, BatchExecuteStatement | BatchGetItem | BatchWriteItem)
                     || matches!(
                         it,
-                        BatchInsertItem | ExecuteTransaction | TransactWriteItems
+                        BatchReplaceItem | ExecuteTransaction | TransactWriteItems
                     )
             }
             Self::Call(_) => matches!(self.name(), "BatchGet" | "BatchPut"),

@@ -119,7 +119,10 @@ pub fn samples(operation: &str, table: &str) -> (Right, Vec<Value>) {
             Operator,
             json!({"TableName": table, "ChangesId": "01000000000000-00000000"}),
         ),
-        "BatchInsertItem" => (Write, json!({"TableName": table, "Items": [key]})),
+        "BatchReplaceItem" => {
+            let entries = json!([{"InsertItem": {"Item": key}}]);
+            (Write, json!({"TableName": table, "Entries": entries}))
+        }
         "ReplaceItem" => (
             Write,
             json!({"TableName": table, "TableId": "other", "Key": key}),

@@ -5,7 +5,7 @@
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::{self, Read as _, Seek as _, Write as _};
+use std::io::{self, BufWriter, Read as _, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use ring::digest::{Context, SHA256};
@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use tempfile::NamedTempFile;
 
 use crate::commands::writer::new_file::{NewFile, folder_of, numbered, unwritable};
+use crate::commands::writer::plan::BUFFER_BYTES;
 use crate::failure::Failure;
 
 /// Which lines a file has.
@@ -35,7 +36,7 @@ pub(super) struct Draft {
     kind: Kind,
     path: PathBuf,
     /// `None` until it has a line.
-    file: Option<NamedTempFile>,
+    file: Option<BufWriter<NamedTempFile>>,
 }
 
 impl Kind {
@@ -96,10 +97,9 @@ impl Draft {
         let mut add = || {
             let file = match self.file.take() {
                 Some(file) => file,
-                None => NamedTempFile::with_prefix_in(".incomplete-", folder_of(&self.path))?,
+                None => create_beside(&self.path)?,
             };
-            let text = format!("{line}\n");
-            self.file.insert(file).write_all(text.as_bytes())
+            writeln!(self.file.insert(file), "{line}")
         };
         add().map_err(|error| self.failed(&error))
     }
@@ -113,6 +113,7 @@ impl Draft {
     ) -> Result<Option<String>, Failure> {
         let mut published = None;
         if let Some(file) = self.file.take() {
+            let file = file.into_inner().map_err(|it| self.failed(it.error()))?;
             let is_free = |it: &PathBuf| it.symlink_metadata().is_err();
             let mut names = numbered(&self.path);
             let name = names.find(|it| is_free(it) || is_own(it, self.kind, own));
@@ -158,6 +159,11 @@ impl Draft {
     fn failed(&self, error: &io::Error) -> Failure {
         unwritable(&self.path, self.kind.flag(), error)
     }
+}
+
+fn create_beside(path: &Path) -> io::Result<BufWriter<NamedTempFile>> {
+    let file = NamedTempFile::with_prefix_in(".incomplete-", folder_of(path))?;
+    Ok(BufWriter::with_capacity(BUFFER_BYTES, file))
 }
 
 fn is_own(path: &Path, kind: Kind, own: &[OwnFile]) -> bool {

@@ -72,6 +72,8 @@ async fn read_all(run: &Run<'_>, planner: &mut Planner<'_>) -> Result<(), Failur
     let bar = ProgressBar::new_spinner();
     let mut items = 0;
     while let Some(page) = pages.try_next().await? {
+        // The connection's task sends the requests for further pages, which the cluster reads meanwhile.
+        tokio::task::yield_now().await;
         for item in &page.items {
             let (key, item) = pages::parse_item(item.get(), &target.schema)?;
             planner.add(key, item)?;

@@ -1,5 +1,6 @@
 //! The files with which a plan ends. The journal says which line belongs into which.
 
+use std::io::{self, BufReader, BufWriter, Read, Seek as _, Write as _};
 use std::path::Path;
 
 use super::own_file::{Draft, Kind, OwnFile};
@@ -65,6 +66,20 @@ impl Fate {
         Ok(Self::after(&progress, extent))
     }
 
+    /// Reads the byte of a fate.
+    fn read(file: &mut impl Read) -> io::Result<Self> {
+        let mut byte = [0];
+        file.read_exact(&mut byte)?;
+        let all = [
+            Self::Written,
+            Self::Doubted,
+            Self::Uncertain,
+            Self::NotWritten,
+        ];
+        let found = all.into_iter().find(|it| [*it as u8] == byte);
+        found.ok_or_else(|| io::ErrorKind::InvalidData.into())
+    }
+
     fn after(progress: &Progress, extent: Extent) -> Self {
         if progress.has_finished_part(Direction::Backward) {
             return Self::Doubted;
@@ -123,37 +138,42 @@ impl Results {
         extent: Extent,
     ) -> Result<Saved, Failure> {
         let table_id = record.target().id;
-        let fate = |change: &Change| Fate::of(change, &table_id, journal, extent);
+        let failed = |error: io::Error| folder.failed(&error);
+        // A byte for each line, on the disk, so that a plan of any length needs the same memory.
+        let mut fates = BufWriter::new(folder.scratch_file().map_err(failed)?);
         let mut written_lines = 0;
         let mut left_lines = 0;
         let mut uncertain_lines = 0;
         let mut dropped_lines = 0;
+        // Each line names their number, so that `undo` notices a file that was cut off.
         journal.unchanging(|| {
-            // Each line names their number, so that `undo` notices a file that was cut off.
             for line in plan.lines()? {
-                let fate = fate(&line?.change)?;
+                let fate = Fate::of(&line?.change, &table_id, journal, extent)?;
+                fates.write_all(&[fate as u8]).map_err(failed)?;
                 written_lines += u64::from(fate.is_for_undo());
                 left_lines += u64::from(fate.is_left(extent));
                 uncertain_lines += u64::from(fate.is_uncertain());
                 dropped_lines += u64::from(!fate.is_for_undo() && !fate.is_left(extent));
             }
-            for line in plan.lines()? {
-                let mut change = line?.change;
-                let fate = fate(&change)?;
-                if fate.is_for_undo() {
-                    self.written
-                        .add(&with_count(&change.line(), written_lines)?)?;
-                }
-                if fate.is_uncertain() {
-                    change.mark_uncertain();
-                }
-                if fate.is_left(extent) {
-                    self.conflicts
-                        .add(&with_count(&change.line(), left_lines)?)?;
-                }
-            }
             Ok(())
         })?;
+        fates.rewind().map_err(failed)?;
+        let mut fates = BufReader::new(fates.get_ref());
+        for text in plan.texts()? {
+            let mut text = text?;
+            let fate = Fate::read(&mut fates).map_err(failed)?;
+            if fate.is_for_undo() {
+                self.written.add(&with_count(&text, written_lines)?)?;
+            }
+            if fate.is_uncertain() {
+                let mut change = plan.change_in(&text)?;
+                change.mark_uncertain();
+                text = change.line();
+            }
+            if fate.is_left(extent) {
+                self.conflicts.add(&with_count(&text, left_lines)?)?;
+            }
+        }
         // Without the journal, only the earlier files say what was written.
         let outdated = match extent {
             Extent::All | Extent::Begun => record.files.clone(),

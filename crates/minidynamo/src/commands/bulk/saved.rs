@@ -221,6 +221,15 @@ impl Folder {
         create(&self.path.join(NEW_LINES))
     }
 
+    /// A file without a name.
+    pub(super) fn scratch_file(&self) -> io::Result<File> {
+        tempfile::tempfile_in(&self.path)
+    }
+
+    pub(super) fn failed(&self, cause: &dyn Display) -> Failure {
+        unusable(&self.path, cause)
+    }
+
     /// Makes the [new lines](Self::new_lines) the folder's plan. An earlier one must have ended.
     pub(super) fn save_new(&self, plan: &Plan, record: &Record) -> Result<(), Failure> {
         let lines = self.path.join(LINES);

@@ -7,12 +7,9 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 use transfer::{Application, Definition, Input, Item, Options, Place, Schema, Sink};
 
+use crate::commands::call::batch::has_room;
 use crate::failure::Failure;
 
-/// The largest number of items in one request.
-const MAX_ITEMS: usize = 25;
-/// The most JSON in a request that has several items.
-const MAX_BYTES: usize = 1 << 20;
 /// The reading thread is at most so many events ahead.
 const MAX_EVENTS: usize = 4;
 /// The error with which reading ends after the import has failed. Nobody sees it.
@@ -125,9 +122,7 @@ impl Sink for Packer {
 
     fn item(&mut self, table: &str, item: Item, place: Place) -> Result<(), String> {
         let bytes = item.json.len();
-        if self.batch.entries.len() == MAX_ITEMS
-            || self.batch.bytes + bytes > MAX_BYTES
-            || self.batch.table != table
+        if !has_room(self.batch.entries.len(), self.batch.bytes, bytes) || self.batch.table != table
         {
             self.flush(place.offset)?;
             table.clone_into(&mut self.batch.table);

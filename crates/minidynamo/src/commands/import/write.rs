@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::{Client, Condition, Reason};
 use dynamodb::Exception;
-use dynamodb::insert::{self, Outcome};
+use dynamodb::replace::Outcome;
 use model::Backoff;
 use model::limits::MAX_ITEM_BYTES;
 use serde::Deserialize;
@@ -18,6 +18,7 @@ use transfer::{Item, Place};
 
 use super::batches::Entry;
 use super::large::Plain;
+use crate::commands::call::batch::{Batch, may_pass};
 use crate::commands::call::{Call, Operation, parse};
 use crate::failure::Failure;
 
@@ -61,7 +62,7 @@ pub(super) struct Writer<'a> {
     /// The names of the partition key and the sort key.
     pub(super) keys: &'a [String],
     pub(super) existing: Existing,
-    /// Whether `BatchInsertItem` was refused for this table. All its batches share it.
+    /// Whether an insert was refused for this table. All its batches share it.
     pub(super) cannot_compare: &'a AtomicBool,
 }
 
@@ -91,7 +92,7 @@ impl Writer<'_> {
     async fn single<'e>(&self, entry: &'e Entry) -> Result<Vec<&'e Entry>, Failure> {
         let written = self.write(std::slice::from_ref(entry)).await;
         let is_refused = (written.as_ref()).is_err_and(|it| it.is(Reason::InvalidRequest));
-        // Of DynamoDB's protocol, only `BatchInsertItem` takes the largest plain values.
+        // Of DynamoDB's protocol, only an insert takes the largest plain values.
         let Some(plain) = is_refused.then(|| large_value(&entry.item)).flatten() else {
             return written;
         };
@@ -106,65 +107,74 @@ impl Writer<'_> {
 
     /// Returns the entries that it has skipped, because the table has other items with their keys.
     async fn write<'e>(&self, entries: &'e [Entry]) -> Result<Vec<&'e Entry>, Failure> {
-        match self.existing {
-            Existing::Refuse => self.insert(entries).await,
-            Existing::Overwrite => self.put(entries).await.map(|()| Vec::new()),
-            Existing::Keep if self.cannot_compare.load(Ordering::Relaxed) => {
-                self.put_absent(entries).await
-            }
-            Existing::Keep => match self.insert(entries).await {
-                Err(failure) if forbids_comparison(&failure) => {
-                    self.cannot_compare.store(true, Ordering::Relaxed);
-                    self.put_absent(entries).await
-                }
-                inserted => inserted,
-            },
+        if self.existing == Existing::Overwrite {
+            return self.put(entries).await.map(|()| Vec::new());
         }
+        let mut outcomes = vec![None; entries.len()];
+        if !self.cannot_compare.load(Ordering::Relaxed) {
+            match self.insert(entries, &mut outcomes).await {
+                Err(failure) if self.existing == Existing::Keep && forbids_comparison(&failure) => {
+                    self.cannot_compare.store(true, Ordering::Relaxed);
+                }
+                inserted => inserted?,
+            }
+        }
+        let mut skipped = Vec::new();
+        for (entry, outcome) in entries.iter().zip(outcomes) {
+            let is_taken = match outcome {
+                Some(outcome) => outcome == Outcome::Conflict,
+                None => has_failed_condition(self.put_absent(entry).await)?,
+            };
+            skipped.extend(is_taken.then_some(entry));
+        }
+        Ok(skipped)
     }
 
-    /// Sends items again until each has an outcome. Returns the conflicts, in the order of the input.
-    async fn insert<'e>(&self, entries: &'e [Entry]) -> Result<Vec<&'e Entry>, Failure> {
-        let table = Value::from(self.table);
-        let mut outcomes = vec![Outcome::Unprocessed; entries.len()];
+    /// Sends items again until each has an outcome, or one is refused.
+    async fn insert(
+        &self,
+        entries: &[Entry],
+        outcomes: &mut [Option<Outcome>],
+    ) -> Result<(), Failure> {
         let mut backoff = PAUSE;
         loop {
-            let open: Vec<_> = (0..entries.len())
-                .filter(|&at| is_open(outcomes[at]))
-                .collect();
-            let items: Vec<_> = open.iter().map(|&at| &*entries[at].item.json).collect();
-            let request = format!(r#"{{"TableName":{table},"Items":[{}]}}"#, items.join(","));
-            let response = self.send(Operation::BatchInsertItem, request).await?;
-            for (at, outcome) in open
-                .into_iter()
-                .zip(parse::<insert::Response>(&response)?.outcomes)
-            {
-                outcomes[at] = outcome;
+            let mut batch = Batch::default();
+            let mut open = Vec::with_capacity(entries.len());
+            for (entry, outcome) in entries.iter().zip(&mut *outcomes) {
+                if outcome.is_none() {
+                    batch.add_insert(&entry.item.json);
+                    open.push(outcome);
+                }
             }
-            if !outcomes.iter().copied().any(is_open) {
-                let conflicts = entries.iter().zip(outcomes);
-                let conflicts = conflicts.filter(|(_, outcome)| *outcome == Outcome::Conflict);
-                return Ok(conflicts.map(|(entry, _)| entry).collect());
+            let response = send(&batch.call(self.client, self.table)).await?;
+            let mut refusal = None;
+            for (outcome, ended) in open.into_iter().zip(batch.ends(&response)?) {
+                match ended {
+                    Ok(found) => *outcome = Some(found),
+                    Err(failure) if may_pass(&failure) => {}
+                    Err(failure) => refusal = refusal.or(Some(failure)),
+                }
+            }
+            if let Some(refusal) = refusal {
+                return Err(refusal);
+            }
+            if outcomes.iter().all(Option::is_some) {
+                return Ok(());
             }
             sleep(backoff.take()).await;
         }
     }
 
-    /// `--keep-existing` without a comparison. Returns the entries whose keys were taken.
-    async fn put_absent<'e>(&self, entries: &'e [Entry]) -> Result<Vec<&'e Entry>, Failure> {
+    /// `--keep-existing` without a comparison.
+    async fn put_absent(&self, entry: &Entry) -> Result<Bytes, Failure> {
         let table = Value::from(self.table);
         let names = json!({ "#k": self.keys.first() });
-        let mut skipped = Vec::new();
-        for entry in entries {
-            let request = format!(
-                r#"{{"TableName":{table},"Item":{},"ExpressionAttributeNames":{names},
-                "ConditionExpression":"attribute_not_exists(#k)"}}"#,
-                entry.item.json
-            );
-            if has_failed_condition(self.send(Operation::PutItem, request).await)? {
-                skipped.push(entry);
-            }
-        }
-        Ok(skipped)
+        let request = format!(
+            r#"{{"TableName":{table},"Item":{},"ExpressionAttributeNames":{names},
+            "ConditionExpression":"attribute_not_exists(#k)"}}"#,
+            entry.item.json
+        );
+        send(&Call::with_items(self.client, Operation::PutItem, request)).await
     }
 
     /// Replaces the items. Sends again what the cluster could not take.
@@ -178,33 +188,11 @@ impl Writer<'_> {
         request.push_str("]}}");
         let mut backoff = PAUSE;
         loop {
-            let response = self.send(Operation::BatchWriteItem, request).await?;
+            let call = Call::with_items(self.client, Operation::BatchWriteItem, request);
+            let response = send(&call).await?;
             match unprocessed(&response)? {
                 Some(rest) => request = format!(r#"{{"RequestItems":{{{table}:{rest}}}}}"#),
                 None => return Ok(()),
-            }
-            sleep(backoff.take()).await;
-        }
-    }
-
-    /// Repeats a request while the cluster can take none of its items.
-    async fn send(&self, operation: Operation, request: String) -> Result<Bytes, Failure> {
-        let request = dynamodb::item_file::with_exponents(request.as_bytes()).unwrap_or(request);
-        let call = Call::new(self.client, operation, &request);
-        let mut backoff = PAUSE;
-        let mut was_unknown = false;
-        loop {
-            match call.send().await {
-                Err(failure) if failure.is(Reason::Overloaded) => {}
-                // A slow shard gets a second timeout.
-                Err(failure)
-                    if failure.is(Reason::OutcomeUnknown)
-                        && call.may_repeat_after(&failure)
-                        && !was_unknown =>
-                {
-                    was_unknown = true;
-                }
-                result => return result,
             }
             sleep(backoff.take()).await;
         }
@@ -226,18 +214,34 @@ impl Writer<'_> {
     }
 }
 
+/// Repeats a request while the cluster can take none of its items.
+async fn send(call: &Call) -> Result<Bytes, Failure> {
+    let mut backoff = PAUSE;
+    let mut was_unknown = false;
+    loop {
+        match call.send().await {
+            Err(failure) if failure.is(Reason::Overloaded) => {}
+            // A slow shard gets a second timeout.
+            Err(failure)
+                if failure.is(Reason::OutcomeUnknown)
+                    && call.may_repeat_after(&failure)
+                    && !was_unknown =>
+            {
+                was_unknown = true;
+            }
+            result => return result,
+        }
+        sleep(backoff.take()).await;
+    }
+}
+
 /// Puts the place in the input before the message.
 pub(super) fn located(place: &Place, mut failure: Failure) -> Failure {
     failure.message = format!("{place}: {}", failure.message);
     failure
 }
 
-/// Whether an item must be sent again.
-fn is_open(outcome: Outcome) -> bool {
-    matches!(outcome, Outcome::Unprocessed | Outcome::Unknown)
-}
-
-/// Whether a router or a policy refuses `BatchInsertItem`. A standby refuses every write.
+/// Whether a router or a policy refuses an insert. A standby refuses every write.
 fn forbids_comparison(failure: &Failure) -> bool {
     failure.has_exception(Exception::UnknownOperation.name())
         || (failure.is(Reason::PermissionDenied) && !failure.details.contains_key("standby"))

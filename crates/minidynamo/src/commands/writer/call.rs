@@ -1,33 +1,28 @@
-//! The calls for one line: `ReplaceItem` for a whole item, or `PatchItem` for some of its paths.
+//! The calls for one line. The first attempt shares a batch with other lines, and any later one goes alone.
 //!
 //! After an unknown outcome, a write is sent again only with the same identity. So its shard applies
 //! it once, and returns the outcome of the first attempt. Each new identity is in the journal first.
 //! If an outage lasts until the shard forgets the identity, the call goes on as a later run would.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use client::Reason;
-use dynamodb::partiql::BulkStatement;
-use dynamodb::replace::{Outcome, Response, paths};
-use items::{EncodedItem, Path};
-use serde_json::{Value, json};
+use dynamodb::replace::{Outcome, Response};
 use tokio::time::{Instant, sleep};
 
 use super::Verb;
-use super::change::{Change, add_item};
+use super::change::Change;
 use super::journal::LineId;
 use super::progress::{Attempt, Course, Progress};
+use super::request::Purpose;
 use super::write::Writer;
-use crate::commands::call::{self, Operation};
+use crate::commands::call;
+use crate::commands::call::batch::{Support, may_pass};
 use crate::failure::Failure;
 
 /// An attempt that was certainly not applied gets a new identity at this age. So the identity has
 /// most of its life left if a later outcome is unknown.
 const RENEW_AFTER_MILLIS: u64 = 10_000;
-/// The client sends one request for at most this long, whatever `--timeout` is, because it can't
-/// renew the identity.
-const SEND_TIMEOUT: Duration = Duration::from_secs(20);
 /// These errors may concern a single item. Any other one ends the command.
 const OF_ONE_ITEM: [Reason; 5] = [
     Reason::ConditionFailed,
@@ -157,8 +152,8 @@ impl Writer<'_> {
         if let Some(paths) = &mut idle.paths {
             paths.truncate(1);
         }
-        let more = json!({ "DryRun": false, "RequestId": request_id(attempt, true) });
-        let request = self.plain().request(&idle, &more);
+        let request = self.plain().request(&idle, attempt, Purpose::Repetition);
+        let request = self.queue.alone(&request);
         let began = Instant::now();
         let mut backoff = call::BACKOFF;
         while attempt.is_recent(self.now_millis())
@@ -179,9 +174,23 @@ impl Writer<'_> {
     }
 
     async fn look_within(&self, change: &Change, limit: Duration) -> Result<Response, Failure> {
-        let more = json!({ "DryRun": true, "RequestId": request_id(self.new_attempt(), false) });
-        let dry_run = self.request(change, &more).repeated_for(limit);
+        let request = self.request(change, self.new_attempt(), Purpose::DryRun);
+        let dry_run = self.queue.alone(&request).repeated_for(limit);
         dry_run.parsed().await.map_err(Failure::without_codes)
+    }
+
+    /// What `--dry-run` does in place of a write.
+    async fn rehearse(&self, change: &Change) -> Result<Outcome, Failure> {
+        let began = Instant::now();
+        if self.queue.support() != Support::Lacking {
+            let request = self.request(change, self.new_attempt(), Purpose::DryRun);
+            match self.queue.send(request).await {
+                Err(failure) if may_pass(&failure) => {}
+                ended => return ended.map_err(Failure::without_codes),
+            }
+        }
+        let limit = self.context.admin_timeout.saturating_sub(began.elapsed());
+        Ok(self.look_within(change, limit).await?.outcome)
     }
 
     /// Whether `undo` would create an item that TTL may delete at once.
@@ -204,7 +213,7 @@ impl Writer<'_> {
             return Ok(Some(End::Expired));
         }
         if self.options.dry_run {
-            return Ok(Some(self.end_of(self.look(&call.change).await?)));
+            return Ok(Some(self.end_of(self.rehearse(&call.change).await?)));
         }
         let mut backoff = call::BACKOFF;
         let mut is_spent = false;
@@ -216,15 +225,26 @@ impl Writer<'_> {
             let attempt = usable.map_or_else(|| self.begin_again(call), Ok)?;
             call.attempt = Some(attempt);
 
-            let more =
-                json!({ "DryRun": false, "RequestId": request_id(attempt, call.is_in_doubt) });
-            let request = self.request(&call.change, &more);
             let was_in_doubt = std::mem::replace(&mut call.is_in_doubt, true);
-            let failure = match request.send().await {
-                Ok(response) => {
-                    let end = self.end_of(call::parse(&response)?);
+            let purpose = if was_in_doubt {
+                Purpose::Repetition
+            } else {
+                Purpose::Write
+            };
+            let request = self.request(&call.change, attempt, purpose);
+            let is_first = first_failure.is_none() && !was_in_doubt;
+            let ended = if is_first && self.queue.support() != Support::Lacking {
+                self.queue.send(request).await
+            } else {
+                match self.queue.alone(&request).send().await {
+                    Ok(response) => Ok(call::parse::<Response>(&response)?.outcome),
+                    Err(failure) => Err(failure),
+                }
+            };
+            let failure = match ended {
+                Ok(outcome) => {
                     call.is_in_doubt = false;
-                    return Ok(Some(end));
+                    return Ok(Some(self.end_of(outcome)));
                 }
                 Err(failure) => failure,
             };
@@ -234,9 +254,8 @@ impl Writer<'_> {
             call.is_in_doubt = !is_spent && (was_in_doubt || is_unknown);
 
             // The next request differs: it has a new identity, or says that it repeats this one.
-            let may_pass = is_spent || is_unknown || failure.is_temporary();
             let waited = first_failure.get_or_insert_with(Instant::now).elapsed();
-            if !may_pass || waited >= self.context.admin_timeout {
+            if !(is_spent || may_pass(&failure)) || waited >= self.context.admin_timeout {
                 return Err(failure.without_codes());
             }
             if self.is_stopping.get() && !call.is_in_doubt {
@@ -261,75 +280,14 @@ impl Writer<'_> {
         self.journal.batch(note).map(|()| attempt)
     }
 
-    fn end_of(&self, response: Response) -> End {
-        match response.outcome {
+    fn end_of(&self, outcome: Outcome) -> End {
+        match outcome {
             Outcome::Replaced => End::Written,
             Outcome::Unchanged if self.statement.is_none() => End::DoneAlready,
             // A client has made the write of `bulk`, so `undo` must not take it back.
             Outcome::Unchanged | Outcome::Conflict => End::Conflict,
         }
     }
-
-    /// `more` has further members.
-    fn request(&self, change: &Change, more: &Value) -> call::Call {
-        let mut members = more.clone();
-        members["TableName"] = self.target.name.as_str().into();
-        members["TableId"] = self.target.id.as_str().into();
-        members["Overwrite"] = self.overwrites.into();
-        let direction = self.verb.direction();
-        let mut expected = change.accepted(direction).cloned();
-        let mut wanted = change.wanted(direction).cloned();
-        if let Some(changed) = &change.paths {
-            let checked = self.statement.map_or_default(BulkStatement::checked);
-            if let Some(statement) = self.statement {
-                members["CheckedPaths"] = texts(&checked);
-                members["Condition"] = statement.condition()["Condition"].clone();
-                members["Parameters"] = statement.condition()["Parameters"].clone();
-            }
-            // Without a list, the router takes all differences within the attributes that it gets.
-            let are_attributes = changed.iter().all(|it| it.steps.is_empty());
-            if self.statement.is_some() || !(are_attributes && change.is_wide()) {
-                members["Paths"] = texts(changed);
-            }
-            expected = expected.map(|it| only(&it, changed.iter().chain(&checked)));
-            wanted = wanted.map(|it| only(&it, changed.iter()));
-        }
-        let mut request = members.to_string();
-        request.pop();
-        add_item(&mut request, "Key", Some(&change.keys));
-        add_item(&mut request, "ExpectedItem", expected.as_ref());
-        add_item(&mut request, "Item", wanted.as_ref());
-        request.push('}');
-        let request = dynamodb::item_file::with_exponents(request.as_bytes()).unwrap_or(request);
-        let timeout = self.context.data_timeout.min(SEND_TIMEOUT);
-        let client = self.context.client.with_timeout(timeout);
-        call::Call::new(&client, operation(change), &request)
-    }
-}
-
-fn operation(change: &Change) -> Operation {
-    match change.paths {
-        Some(_) => Operation::PatchItem,
-        None => Operation::ReplaceItem,
-    }
-}
-
-fn request_id(attempt: Attempt, is_repeated: bool) -> Value {
-    json!({
-        "Token": format!("{:032x}", attempt.token),
-        "IssuedAtMillis": attempt.issued_millis,
-        "IsRepeated": is_repeated,
-    })
-}
-
-fn texts(all: &[Path]) -> Value {
-    all.iter().map(paths::text).collect()
-}
-
-/// The attributes of an item in which these paths lie.
-fn only<'a>(item: &EncodedItem, paths: impl Iterator<Item = &'a Path>) -> EncodedItem {
-    let names: BTreeSet<_> = paths.map(|it| it.attribute.as_str()).collect();
-    EncodedItem::of_values(item.iter().filter(|(name, _)| names.contains(name)))
 }
 
 pub(super) fn is_of_one_item(failure: &Failure) -> bool {

@@ -1,5 +1,7 @@
 //! A line, as the writer holds it.
 
+use std::collections::BTreeSet;
+
 use dynamodb::item_file;
 use dynamodb::json::Json;
 use dynamodb::replace::paths;
@@ -132,6 +134,11 @@ impl Change {
         self.old.is_some() && self.new.is_some()
     }
 
+    /// Whether it expects that there is no item.
+    pub(super) fn inserts(&self, direction: Direction) -> bool {
+        self.expected(direction).is_none() && !self.is_blind()
+    }
+
     pub(super) fn kind(&self) -> Kind {
         match &self.new {
             Some(_) if self.metadata["View"]["S"] == NEW_IMAGE => Kind::Update,
@@ -167,9 +174,7 @@ impl Change {
     /// See [`paths::differences`]. Empty unless it is an update.
     pub(super) fn differences(&self) -> Vec<Path> {
         let images = self.old.as_ref().zip(self.new.as_ref());
-        images.map_or_else(Vec::new, |(old, new)| {
-            paths::differences(&old.decode(), &new.decode())
-        })
+        images.map_or_else(Vec::new, |(old, new)| paths::differences(old, new))
     }
 
     /// The paths that the journal marks, in order. Unless they are pinned, they are its differences.
@@ -192,9 +197,7 @@ impl Change {
     /// Whether its images differ in more paths than a request can list.
     pub(super) fn is_wide(&self) -> bool {
         let images = self.old.as_ref().zip(self.new.as_ref());
-        images.is_some_and(|(old, new)| {
-            paths::few_differences(&old.decode(), &new.decode()).is_none()
-        })
+        images.is_some_and(|(old, new)| paths::few_differences(old, new).is_none())
     }
 
     /// Those of these paths at which its images differ. Empty unless it is an update.
@@ -202,8 +205,8 @@ impl Change {
         let (Some(old), Some(new)) = (&self.old, &self.new) else {
             return Vec::new();
         };
-        let old = old.decode();
-        let new = new.decode();
+        let old = only(old, chosen.iter()).decode();
+        let new = only(new, chosen.iter()).decode();
         let differs = |path: &&Path| paths::get(&old, path) != paths::get(&new, path);
         chosen.iter().filter(differs).cloned().collect()
     }
@@ -246,6 +249,12 @@ pub(super) fn add_item(object: &mut String, name: &str, item: Option<&EncodedIte
     }
 }
 
+/// The attributes of an item in which these paths lie.
+pub(super) fn only<'a>(item: &EncodedItem, paths: impl Iterator<Item = &'a Path>) -> EncodedItem {
+    let names: BTreeSet<_> = paths.map(|it| it.attribute.as_str()).collect();
+    EncodedItem::of_values(item.iter().filter(|(name, _)| names.contains(name)))
+}
+
 /// An item's key, for a message.
 pub(in crate::commands) fn shown_key(item: &EncodedItem, schema: &KeySchema) -> String {
     shown(&text_of(&keys_of(item, schema)))
@@ -259,5 +268,5 @@ fn keys_of(item: &EncodedItem, schema: &KeySchema) -> EncodedItem {
 pub(super) fn text_of(item: &EncodedItem) -> String {
     let mut json = Vec::new();
     item_file::write(item.as_bytes(), &mut json);
-    String::from_utf8_lossy(&json).into_owned()
+    String::from_utf8(json).unwrap_or_else(|it| String::from_utf8_lossy(it.as_bytes()).into_owned())
 }

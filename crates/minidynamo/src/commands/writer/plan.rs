@@ -11,6 +11,9 @@ use super::change::Change;
 use super::preview::Preview;
 use crate::failure::Failure;
 
+/// The buffer of a file with lines, which are often long.
+pub(in crate::commands) const BUFFER_BYTES: usize = 128 << 10;
+
 /// A plan whose lines are being added.
 pub(in crate::commands) struct NewPlan {
     file: BufWriter<File>,
@@ -28,7 +31,7 @@ impl NewPlan {
     /// `file` is empty.
     pub(in crate::commands) fn new(file: File, preview: Preview) -> Self {
         Self {
-            file: BufWriter::new(file),
+            file: BufWriter::with_capacity(BUFFER_BYTES, file),
             preview,
         }
     }
@@ -72,6 +75,18 @@ impl Plan {
         lines(&self.file, &self.schema)
     }
 
+    /// The same lines, without the cost of parsing them.
+    pub(in crate::commands) fn texts(
+        &self,
+    ) -> Result<impl Iterator<Item = Result<String, Failure>>, Failure> {
+        texts(&self.file)
+    }
+
+    /// Parses one of these texts.
+    pub(in crate::commands) fn change_in(&self, text: &str) -> Result<Change, Failure> {
+        read_line(text, &self.schema)
+    }
+
     pub(in crate::commands) fn sync(&self) -> io::Result<()> {
         self.file.sync_all()
     }
@@ -88,13 +103,19 @@ fn lines(
     file: &File,
     schema: &KeySchema,
 ) -> Result<impl Iterator<Item = Result<Line, Failure>>, Failure> {
-    let mut reader = BufReader::new(file);
-    reader.rewind().map_err(|error| damaged(&error))?;
-    Ok(reader.lines().map(|text| {
-        let text = text.map_err(|error| damaged(&error))?;
+    Ok(texts(file)?.map(|text| {
+        let text = text?;
         let change = read_line(&text, schema)?;
         Ok(Line { text, change })
     }))
+}
+
+fn texts(file: &File) -> Result<impl Iterator<Item = Result<String, Failure>>, Failure> {
+    let mut reader = BufReader::with_capacity(BUFFER_BYTES, file);
+    reader.rewind().map_err(|error| damaged(&error))?;
+    Ok(reader
+        .lines()
+        .map(|text| text.map_err(|error| damaged(&error))))
 }
 
 /// Reads a line that the writer has written.

@@ -265,9 +265,7 @@ impl Progress {
         let Some(begun) = self.begun.filter(is_relevant) else {
             return Course::Write;
         };
-        let is_insert = change.expected(next.direction).is_none()
-            && !change.is_blind()
-            && !mutant!(JournalInsertsAgain);
+        let is_insert = change.inserts(next.direction) && !mutant!(JournalInsertsAgain);
         let is_repeatable = begun.direction == next.direction && begun.is_repeatable(next);
         match caution {
             Caution::NoSecondInsert if is_insert => Course::LookOnly,

@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::Reason;
-use dynamodb::item_file;
 use dynamodb::replace::{Outcome, paths};
 use futures::future::join_all;
 use items::EncodedItem;
@@ -91,8 +90,7 @@ impl Writer<'_> {
             json!(self.target.name),
             keys.join(",")
         );
-        let request = item_file::with_exponents(request.as_bytes()).unwrap_or(request);
-        let read = call::Call::new(&self.context.client, Operation::BatchGetItem, &request);
+        let read = call::Call::with_items(&self.context.client, Operation::BatchGetItem, request);
         let batch: Batch = read
             .repeated_for(self.context.admin_timeout)
             .parsed()

@@ -1,7 +1,6 @@
 //! The table that the writer writes to.
 
 use client::Reason;
-use dynamodb::item_file;
 use items::{EncodedItem, KeySchema};
 use model::Index;
 use serde::Deserialize;
@@ -45,8 +44,7 @@ impl Target {
         request.pop();
         add_item(&mut request, "Key", Some(&change.keys));
         request.push('}');
-        let request = item_file::with_exponents(request.as_bytes()).unwrap_or(request);
-        let call = Call::new(&context.client, Operation::GetItem, &request);
+        let call = Call::with_items(&context.client, Operation::GetItem, request);
         let found = call.repeated_for(context.admin_timeout).parsed().await;
         let found: Found = found.map_err(Failure::without_codes)?;
         let parse = |text: &RawValue| Ok(pages::parse_item(text.get(), &self.schema)?.1);

@@ -39,7 +39,7 @@ impl Unchosen {
         };
         let mut last: Option<Path> = None;
         let mut counted = 0;
-        paths::for_each_difference(&old.decode(), &new.decode(), |path| {
+        paths::for_each_difference(old, new, |path| {
             let is_in_last = |last: &Path| paths::contains(last, path);
             if counted == MAX_COUNTED_NAMES || last.as_ref().is_some_and(is_in_last) {
                 return;

@@ -1,10 +1,12 @@
 //! Writes the lines of a plan, many at once. Their keys differ, so their order is free.
 //!
 //! The writer works in rounds. One batch of the journal notes the calls that have ended, and those
-//! that the round starts. While the disk syncs, more calls end, so a slow disk makes larger batches.
+//! that the round starts. Once that is on the disk, the started calls fill the [`Queue`]'s batches.
+//! While the disk syncs, more calls end, so a slow disk makes larger rounds.
 
 use std::cell::Cell;
 use std::pin::pin;
+use std::rc::Rc;
 use std::time::Duration;
 
 use dynamodb::partiql::BulkStatement;
@@ -18,28 +20,24 @@ use super::new_file::NewFile;
 use super::plan::{Line, Plan};
 use super::progress::{Attempt, Caution, Course, Progress};
 use super::reread::BATCH_LINES;
+use super::room::Room;
 use super::tally::Tally;
 use super::target::Target;
 use super::{Options, Verb};
 use crate::commands::Context;
 use crate::commands::backup::wait;
+use crate::commands::call::batch::{Queue, Support};
 use crate::commands::call::too_old;
 use crate::failure::Failure;
 use crate::moment;
 
-const MAX_CALLS: usize = 128;
-/// For a statement that reads what it sets. A kill can leave this many lines uncertain.
-const MAX_CALLS_AT_MOST_ONCE: usize = 32;
-/// The finished lines whose items are being read. The items may have grown to any size.
-const MAX_READS: usize = 2 * BATCH_LINES;
-/// No call starts while the running ones have this much JSON.
-const MAX_BYTES: usize = 4 << 20;
+/// The client sends one request for at most this long, whatever `--timeout` is, because it can't
+/// renew the identity.
+const SEND_TIMEOUT: Duration = Duration::from_secs(20);
 /// A round reads at most this many lines, so that it holds the journal briefly.
 const MAX_LINES_IN_ROUND: usize = 1024;
 /// If the cluster refuses so many lines, the writer goes by this computer's clock.
 const MAX_PROBES: usize = 100;
-/// `--rate` catches up with a delay up to this one, because timers are coarse.
-const MAX_BACKLOG: Duration = Duration::from_millis(20);
 /// After Ctrl-C or an error, the running calls get this long to learn their outcomes.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -49,6 +47,7 @@ pub(in crate::commands) struct Writer<'a> {
     pub(super) target: &'a Target,
     pub(super) options: &'a Options,
     pub(super) journal: &'a Journal,
+    pub(super) queue: Rc<Queue>,
     pub(super) overwrites: bool,
     pub(super) ignores_journal: bool,
     /// The statement of `bulk`.
@@ -61,18 +60,6 @@ pub(in crate::commands) struct Writer<'a> {
     pub(super) is_stopping: Cell<bool>,
 }
 
-/// How many calls may start.
-struct Room {
-    calls: usize,
-    max_calls: usize,
-    /// The calls that only read. `--rate` does not count them.
-    reads: usize,
-    bytes: usize,
-    /// The time between two calls.
-    gap: Duration,
-    next_start: Instant,
-}
-
 impl<'a> Writer<'a> {
     pub(in crate::commands) fn new(
         context: &'a Context,
@@ -81,12 +68,15 @@ impl<'a> Writer<'a> {
         options: &'a Options,
         journal: &'a Journal,
     ) -> Self {
+        let timeout = context.data_timeout.min(SEND_TIMEOUT);
+        let client = context.client.with_timeout(timeout);
         Self {
             context,
             verb,
             target,
             options,
             journal,
+            queue: Rc::new(Queue::new(client, &target.name)),
             overwrites: false,
             ignores_journal: false,
             statement: None,
@@ -101,6 +91,7 @@ impl<'a> Writer<'a> {
         Self {
             overwrites: false,
             statement: None,
+            queue: Rc::clone(&self.queue),
             is_stopping: self.is_stopping.clone(),
             ..*self
         }
@@ -135,11 +126,27 @@ impl<'a> Writer<'a> {
         conflicts: &mut NewFile,
         held_back: &mut NewFile,
     ) -> Result<(), Failure> {
+        // The queue comes first, so that a round gets all responses that have arrived.
+        tokio::select! {
+            biased;
+            never = self.queue.serve() => match never {},
+            ended = self.run_rounds(plan, interrupted, tally, conflicts, held_back) => ended,
+        }
+    }
+
+    async fn run_rounds(
+        &self,
+        plan: &Plan,
+        interrupted: impl Future<Output = Failure>,
+        tally: &mut Tally,
+        conflicts: &mut NewFile,
+        held_back: &mut NewFile,
+    ) -> Result<(), Failure> {
         let mut interrupted = pin!(interrupted);
         let bar = wait::bar("items");
         bar.set_length(plan.preview.counts.total());
         let mut lines = plan.lines()?.peekable();
-        let mut room = Room::new(self.caution(), self.options.rate);
+        let mut room = Room::new(self.verb.direction(), self.caution(), self.options.rate);
         let mut calls = FuturesUnordered::new();
         let mut ended: Vec<(Call, End)> = Vec::new();
         let mut stop: Option<(Failure, Instant)> = None;
@@ -157,6 +164,7 @@ impl<'a> Writer<'a> {
                 stop = stop.or(failure.map(|it| self.stop(it)));
                 tally.add(&call.change, end);
             }
+            room.has_batches = self.queue.support() == Support::Confirmed;
             let started = self.journal.batch(|| {
                 ended
                     .drain(..)
@@ -307,59 +315,5 @@ impl<'a> Writer<'a> {
     /// The cluster's time.
     pub(super) fn now_millis(&self) -> u64 {
         moment::now().saturating_add_signed(self.clock_offset)
-    }
-}
-
-impl Room {
-    fn new(caution: Caution, rate: Option<u32>) -> Self {
-        Self {
-            calls: 0,
-            max_calls: match caution {
-                Caution::AtMostOnce => MAX_CALLS_AT_MOST_ONCE,
-                _ => MAX_CALLS,
-            },
-            reads: 0,
-            bytes: 0,
-            gap: rate.map_or(Duration::ZERO, |rate| Duration::from_secs(1) / rate),
-            next_start: Instant::now(),
-        }
-    }
-
-    fn is_full(&self) -> bool {
-        self.calls >= self.max_calls || self.reads >= MAX_READS || self.bytes >= MAX_BYTES
-    }
-
-    fn is_free(&self) -> bool {
-        !self.is_full() && self.next_start <= Instant::now()
-    }
-
-    /// Never ends if a call must end first.
-    async fn until_free(&self) {
-        if self.is_full() {
-            std::future::pending::<()>().await;
-        }
-        if !self.is_free() {
-            sleep_until(self.next_start).await;
-        }
-    }
-
-    fn take(&mut self, call: &Call) {
-        self.bytes += call.text.len();
-        if call.course == Course::Reread {
-            self.reads += 1;
-            return;
-        }
-        let lost = self.next_start.elapsed().saturating_sub(MAX_BACKLOG);
-        self.next_start += lost + self.gap;
-        self.calls += 1;
-    }
-
-    fn release(&mut self, call: &Call) {
-        self.bytes -= call.text.len();
-        if call.course == Course::Reread {
-            self.reads -= 1;
-        } else {
-            self.calls -= 1;
-        }
     }
 }

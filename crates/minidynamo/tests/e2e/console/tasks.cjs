@@ -297,13 +297,13 @@ async function importsManyItemsAndStops() {
   assert.ok(await page.getByRole("button", { name: "Import", exact: true }).isEnabled());
   await choose("good.jsonl", lines);
   await see("The file has 1,001 items");
-  const leaveUnprocessed = (route) => route.fulfill({ json: { Outcomes: route.request().postDataJSON().Items.map((_, at) => (at % 2 ? "UNKNOWN" : "UNPROCESSED")) } });
-  await page.route("**/BatchInsertItem", leaveUnprocessed);
+  const leaveUnprocessed = (route) => route.fulfill({ json: { Results: route.request().postDataJSON().Entries.map((_, at) => ({ Outcome: at % 2 ? "UNKNOWN" : "UNPROCESSED" })) } });
+  await page.route("**/BatchReplaceItem", leaveUnprocessed);
   await click("Import");
   await click("Stop");
   await see("Stopped. Imported at least 0 of 1,001 items");
-  await page.unroute("**/BatchInsertItem");
-  await intercept("BatchInsertItem", leaveUnprocessed, 2);
+  await page.unroute("**/BatchReplaceItem");
+  await intercept("BatchReplaceItem", leaveUnprocessed, 2);
   await put(product("n7", 1, 1));
   await page.getByLabel("If the table has another item").selectOption("keep");
   await click("Import");

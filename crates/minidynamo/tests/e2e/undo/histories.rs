@@ -1,8 +1,9 @@
-//! Seeded histories of `undo` and `apply` against a model, beside a client that writes the same items.
+//! Seeded histories of `bulk`, `undo` and `apply` against a model, beside a client that writes the same items.
 //!
 //! Runs are killed, reversed, rehearsed on a clone, and given overlapping sets of exports. After
 //! each run that ends, the model accepts a wrong item only if the run has named it, and has exited
-//! with 4. The server is `dev` with one node, whose directory is quick to clone.
+//! with 4. Many batches lose their responses. The server is `dev` with one node, whose directory is
+//! quick to clone.
 
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -25,6 +26,8 @@ const EXPORTS: usize = 3;
 /// The client's prices are above all others.
 const CLIENT_PRICE: u32 = 1000;
 
+const SPOIL: [&str; 3] = ["bulk", "UPDATE orders SET price = 0", "--yes"];
+
 /// The price of each product. `None`: there is no such product.
 type Prices = Vec<Option<u32>>;
 
@@ -35,6 +38,7 @@ struct Market {
     directory: Directory,
     dice: StdRng,
     good_writes: GoodWrites,
+    kills: u32,
 }
 
 /// What the client has written. No run may take it back.
@@ -98,6 +102,7 @@ impl Market {
             directory,
             dice: StdRng::seed_from_u64(SEED),
             good_writes: GoodWrites::default(),
+            kills: 0,
         }
     }
 
@@ -136,8 +141,33 @@ impl Market {
         tokio::join!(run, client).0
     }
 
-    /// Kills a run after a few responses. Some of its writes are then on their way.
+    /// Kills a run while some of its writes are on their way.
     async fn kill(&mut self, command: &[&str]) {
+        self.kills += 1;
+        if self.kills.is_multiple_of(2) {
+            self.kill_in_batch(command).await;
+        } else {
+            self.kill_slow_run(command).await;
+        }
+    }
+
+    /// The run learns no outcome of its first batches.
+    async fn kill_in_batch(&mut self, command: &[&str]) {
+        let batches = self.lossy.batches();
+        let kill = async |mut child: Child, lossy: &Lossy| {
+            tokio::select! {
+                () = lossy.until_more_batches(batches) => {}
+                ended = timeout(WITHIN, child.wait()) => drop(ended.unwrap()),
+            }
+            child.kill().await.unwrap();
+        };
+        self.lossy.withhold_after_batch(true);
+        self.beside_client(command, kill).await;
+        self.lossy.withhold_after_batch(false);
+    }
+
+    /// The run finishes a few lines first.
+    async fn kill_slow_run(&mut self, command: &[&str]) {
         let reads = self.dice.random_range(8..24);
         let kill = async |mut child: Child, lossy: &Lossy| {
             tokio::select! {
@@ -204,8 +234,12 @@ impl Market {
     async fn reverse_runs(&mut self, sets_prices: bool) {
         let good = self.fill().await;
         let bad = vec![Some(0); PRODUCTS];
-        let spoil = ["bulk", "UPDATE orders SET price = 0", "--yes"];
-        let spoilt = self.run(&spoil, &bad).await;
+        if sets_prices {
+            self.rehearse(&SPOIL).await;
+        } else {
+            self.kill_in_batch(&SPOIL).await;
+        }
+        let spoilt = self.run(&SPOIL, &bad).await;
         self.good_writes.sets_prices = sets_prices;
         let file = spoilt["file"].as_str().unwrap();
         let [undo, apply] = ["undo", "apply"].map(|verb| [verb, "orders", file, "--yes"]);
@@ -217,6 +251,17 @@ impl Market {
         self.run(&apply, &bad).await;
         self.kill(&undo).await;
         assert_eq!(self.run(&apply, &bad).await["held_back"], 0);
+    }
+
+    /// For 0.7.0: its routers refuse batches.
+    async fn use_old_routers(&mut self) {
+        let good = self.fill().await;
+        let batches = self.lossy.batches();
+        self.lossy.make_routers_old();
+        let spoilt = self.run(&SPOIL, &vec![Some(0); PRODUCTS]).await;
+        let undo = ["undo", "orders", spoilt["file"].as_str().unwrap(), "--yes"];
+        assert_eq!(self.run(&undo, &good).await["undone"], PRODUCTS);
+        assert!(self.lossy.batches() > batches);
     }
 
     /// Applies longer and longer chains of exports. Each begins at a period that the table has reached.
@@ -309,4 +354,5 @@ async fn after_exit_code_0_no_bad_value_is_left_and_no_good_write_is_lost() {
         market.reverse_runs(is_second).await;
         market.overlap_exports(is_second).await;
     }
+    market.use_old_routers().await;
 }

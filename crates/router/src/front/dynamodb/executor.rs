@@ -5,7 +5,6 @@
 
 mod batch;
 mod cost;
-mod insert;
 mod page;
 mod replace;
 mod transaction;

@@ -48,9 +48,7 @@ pub(super) async fn run(
             executor.encode(response).await
         }
         OnItems::BatchWrite(batch) => Box::pin(executor.write_all(tables, batch)).await?,
-        OnItems::BatchInsert(batch) => {
-            Box::pin(executor.insert_all(tables.get(&batch.table)?, batch)).await?
-        }
+        OnItems::BatchReplace(batch) => Box::pin(executor.replace_all(tables, batch)).await?,
         OnItems::TransactGet(transaction) => {
             let keys = tables.join(transaction.keys(schema)?)?;
             let items = Box::pin(executor.get_atomically(&keys)).await?;

@@ -7,11 +7,14 @@
 //! 4. *Admit*, *execute* and *charge* it. An operation on items gets only an [`Executor`], whose
 //!    methods do all three.
 
+use ::dynamodb::access::Right;
 use ::dynamodb::json::Json;
 use ::dynamodb::partiql::BatchExecuteStatement;
 use ::dynamodb::permission::{self, Need};
+use ::dynamodb::replace::batch::BatchReplaceItem;
 use ::dynamodb::request::{OnItems, Request};
 use ::dynamodb::{Error, Exception, OperationName};
+use api::Reason;
 use items::KeySchema;
 use model::TableName;
 use rpc::Few;
@@ -93,6 +96,9 @@ impl Service {
             Request::Items(mut request) => {
                 let tables = match &mut request {
                     OnItems::Statements(batch) => Box::pin(self.open_each(call, batch)).await,
+                    OnItems::BatchReplace(batch) => {
+                        Box::pin(self.open_for_entries(call, batch)).await?
+                    }
                     request => self.open(call, request).await?,
                 };
                 item::run(Executor::new(self, context), &request, &tables).await
@@ -131,6 +137,31 @@ impl Service {
             }
         }
         Ok(Tables(tables))
+    }
+
+    /// Judges each entry as its single call, and opens the table. A denied entry is replaced by its error.
+    async fn open_for_entries(
+        &self,
+        call: Call<'_>,
+        batch: &mut BatchReplaceItem,
+    ) -> Result<Tables, Failure> {
+        let database = &self.database;
+        for slot in &mut batch.entries {
+            let Ok(entry) = &*slot else { continue };
+            match database.judge(call, || Ok(entry.needs())).await {
+                Err(denial) if denial.reason == Reason::PermissionDenied => {
+                    *slot = Err(Failure::from(denial).error);
+                }
+                Ok(()) if mutant!(FirstEntryClearsBatch) => break,
+                judged => judged?,
+            }
+        }
+        // Policies open the table only for an entry that they allow.
+        if call.caller.has_policies() && batch.entries.iter().all(Result::is_err) {
+            return Ok(Tables(Few::new()));
+        }
+        let table = database.open(call, batch.table.as_str(), Right::Write);
+        Ok(Tables(Few::from([table.await?])))
     }
 
     /// Judges each statement and opens its table. One that fails is replaced by its error.

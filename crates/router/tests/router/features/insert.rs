@@ -1,15 +1,26 @@
-//! `BatchInsertItem`
+//! The inserts of `BatchReplaceItem`
 
 use model::Command;
 
 use super::*;
 use crate::support::relay::Fate;
 
+fn inserts(items: impl IntoIterator<Item = Value>) -> Value {
+    let entries = items
+        .into_iter()
+        .map(|it| json!({"InsertItem": {"Item": it}}));
+    json!({"TableName": TABLE, "Entries": entries.collect::<Value>()})
+}
+
+/// The outcomes in a response.
+pub(super) fn outcomes(response: &Value) -> Value {
+    let results = response["Results"].as_array().unwrap().iter();
+    results.map(|it| it["Outcome"].clone()).collect()
+}
+
 impl Things {
-    async fn insert(&self, items: &[&str]) -> Value {
-        let items: Value = items.iter().map(|it| item(it)).collect();
-        let request = json!({"Items": items});
-        self.call("BatchInsertItem", request).await["Outcomes"].take()
+    async fn insert(&self, items: impl IntoIterator<Item = Value>) -> Value {
+        self.call("BatchReplaceItem", inserts(items)).await
     }
 
     async fn inserted_item(&self, key: &str) -> Option<String> {
@@ -25,19 +36,18 @@ async fn each_item_must_be_absent_or_equal() {
         things.put(stored).await;
     }
     let items = ["a", "b", "c", "d", "e"].map(|it| format!("p={it} s=a v=1"));
-    for first in ["INSERTED", "UNCHANGED"] {
-        let outcomes = things.insert(&items.each_ref().map(String::as_str)).await;
+    for first in ["REPLACED", "UNCHANGED"] {
+        let response = things.insert(items.iter().map(|it| item(it))).await;
         let kept = things.inserted_item("p=c s=a").await;
         assert_eq!(kept.unwrap(), "p=c s=a v=2", "an item is replaced");
         let expected = [first, "UNCHANGED", "CONFLICT", "CONFLICT", "CONFLICT"];
-        assert_eq!(outcomes, json!(expected));
+        assert_eq!(outcomes(&response), json!(expected));
     }
     assert_eq!(things.inserted_item("p=a s=a").await.unwrap(), items[0]);
 
-    for (values, outcome) in [(["10", "2"], "INSERTED"), (["2.0", "1e1"], "UNCHANGED")] {
+    for (values, outcome) in [(["10", "2"], "REPLACED"), (["2.0", "1e1"], "UNCHANGED")] {
         let numbers = merged(item("p=f s=a"), &json!({"n": {"NS": values}}));
-        let response = things.call("BatchInsertItem", json!({"Items": [numbers]}));
-        assert_eq!(response.await["Outcomes"], json!([outcome]));
+        assert_eq!(outcomes(&things.insert([numbers]).await), json!([outcome]));
     }
 }
 
@@ -52,7 +62,7 @@ fn an_insert_without_its_condition_is_noticed() {
 }
 
 #[tokio::test]
-async fn an_invalid_item_refuses_the_batch_but_one_that_an_index_left_out_is_compared() {
+async fn an_invalid_item_is_refused_but_one_that_an_index_left_out_is_compared() {
     let things = Things::start("", json!({})).await;
     let unfit = |key| merged(item(key), &json!({"v": {"N": "1"}}));
     let put = json!({"Item": unfit("p=old s=a")});
@@ -66,20 +76,26 @@ async fn an_invalid_item_refuses_the_batch_but_one_that_an_index_left_out_is_com
 
     let good = item("p=a s=a");
     let large = format!("p=b s=a w={}", "x".repeat(model::limits::MAX_ITEM_BYTES));
-    for (items, problem) in [
-        (json!([]), "greater than or equal to 1"),
-        (json!(vec![&good; 26]), "less than or equal to 25"),
-        (json!([good, good]), "duplicates"),
-        (json!([good, item("p=b")]), "Missing the key s"),
-        (json!([good, item(&large)]), "Item size"),
-        (json!([good, unfit("p=new s=a")]), "IndexName: late"),
+    for (count, problem) in [
+        (0, "greater than or equal to 1"),
+        (26, "less than or equal to 25"),
     ] {
-        let request = json!({"Items": items});
-        things.refuses("BatchInsertItem", request, problem).await;
+        let request = inserts(vec![good.clone(); count]);
+        things.refuses("BatchReplaceItem", request, problem).await;
     }
-    let request = json!({"Items": [good, unfit("p=old s=a")]});
-    let response = things.call("BatchInsertItem", request).await;
-    assert_eq!(response["Outcomes"], json!(["INSERTED", "UNCHANGED"]));
+    let response = things.insert([good.clone(), unfit("p=old s=a")]).await;
+    assert_eq!(outcomes(&response), json!(["REPLACED", "UNCHANGED"]));
+    for (bad, problem) in [
+        (item("p=b"), "Missing the key s"),
+        (item(&large), "Item size"),
+        (unfit("p=new s=a"), "IndexName: late"),
+    ] {
+        let response = things.insert([bad, good.clone()]).await;
+        assert_eq!(outcomes(&response), json!(["REFUSED", "UNCHANGED"]));
+        let error = &response["Results"][0]["Error"];
+        assert_eq!(error["Code"], "ValidationException");
+        assert!(error["Message"].to_string().contains(problem), "{error}");
+    }
 }
 
 #[tokio::test]
@@ -90,13 +106,13 @@ async fn a_write_without_an_answer_is_unknown_and_the_others_keep_their_outcomes
         |it| matches!(it, Command::Write { write, .. } if write.key.partition == "held"),
         Fate::Hold,
     );
-    let body = json!({"TableName": TABLE, "Items": [item("p=held s=a"), item("p=a s=a")]});
+    let body = inserts(["p=held s=a", "p=a s=a"].map(item));
     let mut request = tonic::Request::new(DynamodbRequest {
-        operation: "BatchInsertItem".to_owned(),
+        operation: "BatchReplaceItem".to_owned(),
         body: body.to_string().into(),
     });
     request.set_timeout(Duration::from_secs(2));
     let response = things.router.key_value().dynamodb(request).await.unwrap();
     let response: Value = serde_json::from_slice(&response.get_ref().body).unwrap();
-    assert_eq!(response["Outcomes"], json!(["UNKNOWN", "INSERTED"]));
+    assert_eq!(outcomes(&response), json!(["UNKNOWN", "REPLACED"]));
 }

@@ -1,9 +1,10 @@
-//! `ReplaceItem` and `PatchItem`
+//! `ReplaceItem` and `PatchItem`, alone and in a `BatchReplaceItem`
 
 use std::sync::Arc;
 
 use model::Command;
 
+use super::insert::outcomes;
 use super::*;
 use crate::support::now_millis;
 use crate::support::relay::{Fate, Relay};
@@ -267,6 +268,61 @@ async fn a_write_to_another_attribute_does_not_hold_up_a_patch() {
 }
 
 #[tokio::test]
+async fn each_entry_of_a_batch_gets_its_own_result() {
+    let things = Things::start("", json!({})).await;
+    let table_id = things.describe().await["TableId"].take();
+    let patch = json!({"Paths": ["v"]});
+    let dry_run = json!({"DryRun": true});
+    let of_other_table = json!({"TableId": "other"});
+    let cases = [
+        // The operation, more members, the stored value, the outcome, and the value that is left.
+        ("PatchItem", &patch, "bad", "REPLACED", "good"),
+        ("PatchItem", &patch, "later", "CONFLICT", "later"),
+        (
+            "PatchItem",
+            &json!({"Paths": ["s"]}),
+            "bad",
+            "REFUSED",
+            "bad",
+        ),
+        ("PatchItem", &json!({"Paths": 1}), "bad", "REFUSED", "bad"),
+        ("PatchItem", &patch, "good", "UNCHANGED", "good"),
+        ("PatchItem", &json!({}), "bad", "REPLACED", "good"),
+        ("ReplaceItem", &of_other_table, "bad", "REFUSED", "bad"),
+        ("ReplaceItem", &json!({}), "later", "CONFLICT", "later"),
+        ("ReplaceItem", &dry_run, "bad", "REPLACED", "bad"),
+        ("InsertItem", &dry_run, "bad", "REFUSED", "bad"),
+        ("PutItem", &json!({}), "bad", "REFUSED", "bad"),
+        ("ReplaceItem", &json!({}), "bad", "REPLACED", "good"),
+    ];
+    let image = |number: usize, value: &str| format!("p=a s={number:02} v={value}");
+    let mut entries = Vec::new();
+    let mut expected = Vec::new();
+    let mut left = Vec::new();
+    for (number, &(operation, more, stored, outcome, value)) in cases.iter().enumerate() {
+        things.put(&image(number, stored)).await;
+        let request = json!({
+            "TableId": table_id, "Key": item(&format!("p=a s={number:02}")),
+            "ExpectedItem": item(&image(number, "bad")), "Item": item(&image(number, "good")),
+        });
+        entries.push(json!({operation: merged(request, more)}));
+        expected.push(outcome);
+        left.push(image(number, value));
+    }
+    // It would change the item of the first entry, whichever came first.
+    let delete = json!({"TableId": table_id, "Key": item("p=a s=00"), "Overwrite": true});
+    entries.push(json!({"ReplaceItem": delete}));
+    expected.push("UNPROCESSED");
+
+    let response = things
+        .call("BatchReplaceItem", json!({"Entries": entries}))
+        .await;
+    assert_eq!(outcomes(&response), json!(expected));
+    let scan = json!({"ConsistentRead": true});
+    assert_eq!(things.read("Scan", scan).await.unwrap(), left);
+}
+
+#[tokio::test]
 async fn a_repetition_gets_the_outcome_of_the_first_attempt() {
     let things = Things::start("", json!({})).await;
     let mut token = 0;
@@ -287,7 +343,9 @@ async fn a_repetition_gets_the_outcome_of_the_first_attempt() {
             let id = json!({"Token": format!("{token:032x}"), "IssuedAtMillis": now_millis()});
             let first = merged(request.clone(), &json!({"RequestId": id}));
             if is_first_sent {
-                things.call(operation, first.clone()).await;
+                // An identity holds across batches and single calls.
+                let entries = json!({"Entries": [{operation: first}]});
+                things.call("BatchReplaceItem", entries).await;
             }
             store(&things.router, meanwhile).await;
             let mut second = first.clone();

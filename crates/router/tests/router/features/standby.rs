@@ -80,7 +80,10 @@ async fn every_write_is_refused_as_a_whole_and_all_else_goes_on() {
             "ExecuteTransaction",
             json!({"TransactStatements": [statement]}),
         ),
-        ("BatchInsertItem", json!({"Items": [item("p=new s=a")]})),
+        (
+            "BatchReplaceItem",
+            json!({"Entries": [{"InsertItem": {"Item": item("p=new s=a")}}, {"ReplaceItem": replace}]}),
+        ),
         ("ReplaceItem", replace.clone()),
         ("PatchItem", merged(replace, &json!({"Paths": ["v"]}))),
     ] {

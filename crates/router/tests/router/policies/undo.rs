@@ -43,20 +43,75 @@ async fn a_replacement_is_a_read_of_the_whole_item_and_a_put_or_a_delete() {
 #[tokio::test]
 async fn an_insert_is_a_batch_of_writes_and_a_batch_of_reads() {
     let (_cluster, router) = &start().await;
-    for (caller, keys, answer) in [
-        ("a", &[A][..], "Outcomes"),
-        ("a", &[A, B], "dynamodb:BatchWriteItem"),
-        ("not-b", &[A], "Outcomes"),
-        ("not-b", &[A, B], "dynamodb:BatchGetItem"),
+    for (caller, key, answer) in [
+        ("a", A, "REPLACED"),
+        ("a", B, "dynamodb:BatchWriteItem"),
+        ("not-b", A, "UNCHANGED"),
+        ("not-b", B, "dynamodb:BatchGetItem"),
     ] {
-        let items: Value = keys.iter().map(|it| json!({"key": {"B": it}})).collect();
-        let request = json!({"TableName": "existing", "Items": items});
-        let response = send(router, caller, "BatchInsertItem", &request).await;
+        let entry = json!({"InsertItem": {"Item": {"key": {"B": key}}}});
+        let request = json!({"TableName": "existing", "Entries": [entry]});
+        let response = send(router, caller, "BatchReplaceItem", &request).await;
         assert!(
             response.to_string().contains(answer),
             "{caller}: {response}"
         );
     }
+}
+
+#[tokio::test]
+async fn an_entry_is_denied_exactly_as_its_single_call_although_another_one_opens_the_table() {
+    let (_cluster, router) = &start().await;
+    let name = json!({"TableName": "existing"});
+    let table = send(router, "admin", "DescribeTable", &name).await;
+    let request = |key: &str, more: Value| {
+        let mut request = more;
+        request["TableName"] = "existing".into();
+        request["TableId"] = table["Table"]["TableId"].clone();
+        request["Key"] = json!({"key": {"B": key}});
+        request
+    };
+    let patch = |key, path| {
+        request(
+            key,
+            json!({"Paths": [path], "ExpectedItem": {}, "Item": {}}),
+        )
+    };
+    let put = |key| request(key, json!({"Item": {"key": {"B": key}}}));
+    let mut tested = patch(A, "value");
+    tested["Condition"] = "secret = 1".into();
+    let calls = [
+        ("PatchItem", patch(A, "value")),
+        ("PatchItem", patch(B, "value")),
+        ("PatchItem", patch(A, "secret")),
+        ("PatchItem", tested),
+        ("ReplaceItem", put(A)),
+        ("ReplaceItem", put(B)),
+        ("ReplaceItem", request(A, json!({}))),
+    ];
+    let entries = calls
+        .iter()
+        .map(|(operation, request)| json!({*operation: request}));
+    let batch = json!({"TableName": "existing", "Entries": entries.collect::<Value>()});
+    for caller in ["a", "not-b", "projecting", "no-put", "no-delete"] {
+        let response = send(router, caller, "BatchReplaceItem", &batch).await;
+        assert!(is_denied(&response), "no entry is denied: {caller}");
+        for (position, (operation, request)) in calls.iter().enumerate() {
+            let alone = send(router, caller, operation, request).await;
+            let error = &response["Results"][position]["Error"];
+            assert_eq!(error["Message"], alone["message"], "{caller} {request}");
+        }
+    }
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn an_entry_that_is_not_judged_is_noticed() {
+    mutants::assert_noticed(
+        mutants::Mutant("FirstEntryClearsBatch"),
+        an_entry_is_denied_exactly_as_its_single_call_although_another_one_opens_the_table,
+        "no entry is denied",
+    );
 }
 
 #[tokio::test]

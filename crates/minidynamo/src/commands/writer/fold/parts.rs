@@ -6,12 +6,12 @@
 use std::collections::BTreeSet;
 
 use dynamodb::replace::paths;
-use items::{Attributes, EncodedItem, Path};
+use items::{EncodedItem, Path};
 
 #[derive(Default)]
 pub(super) struct Parts {
     found: BTreeSet<Path>,
-    previous: Option<Attributes>,
+    previous: Option<EncodedItem>,
     /// No request could list them.
     are_too_many: bool,
 }
@@ -22,14 +22,13 @@ impl Parts {
         let Some(image) = image.filter(|_| !self.are_too_many) else {
             return;
         };
-        let image = image.decode();
-        let previous = self.previous.as_ref().unwrap_or(&image);
-        let differences = paths::few_differences(previous, &image);
+        let previous = self.previous.as_ref().unwrap_or(image);
+        let differences = paths::few_differences(previous, image);
         self.are_too_many = differences.is_none();
         self.found.extend(differences.into_iter().flatten());
         let lengths = self.found.iter().map(|it| paths::text(it).len());
         self.are_too_many |= !paths::within_limits(lengths);
-        self.previous = Some(image);
+        self.previous = Some(image.clone());
     }
 
     /// Empty if there are too many. The line then has one mark.

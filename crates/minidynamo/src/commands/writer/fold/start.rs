@@ -26,6 +26,7 @@ pub(super) struct Start<'a> {
     /// The wanted attributes, or only the key's if the line deletes its item.
     wanted_values: Attributes,
     present: Option<&'a EncodedItem>,
+    present_values: Option<Attributes>,
     comparison: Comparison,
     /// The start for the whole item. It equals `wanted` until an image differs.
     whole: Option<EncodedItem>,
@@ -49,6 +50,7 @@ impl<'a> Start<'a> {
             by_path: wanted_values.clone(),
             wanted_values,
             present,
+            present_values: present.map(EncodedItem::decode),
             comparison,
             whole: wanted.cloned(),
             has_gap: false,
@@ -64,14 +66,9 @@ impl<'a> Start<'a> {
         if image == self.present || self.whole == self.wanted {
             self.whole = image.cloned();
         }
-        if let (Some(image), Some(present)) = (image, self.present) {
+        if let (Some(image), Some(present)) = (image, &self.present_values) {
             let wanted = &self.wanted_values;
-            merge(
-                &mut self.by_path,
-                &image.decode(),
-                wanted,
-                &present.decode(),
-            );
+            merge(&mut self.by_path, &image.decode(), wanted, present);
         }
     }
 

@@ -14,7 +14,7 @@ use ::dynamodb::{Error, Exception, index};
 use api::Reason;
 use environment::join_all;
 use items::EncodedItem;
-use model::{Write, Written};
+use model::{RequestId, Write, Written};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -109,7 +109,7 @@ impl Executor<'_> {
                 costs[at] = cost;
             }
         }
-        let writes = self.write_parts(&writes, positions, batch.sync_id.is_some());
+        let writes = self.write_parts(&writes, positions, |_| None, batch.sync_id.is_some());
         let parts = match batch.sync_id {
             None => writes.await,
             // A write may wait for a leader or a lock for longer than a promotion takes.
@@ -135,11 +135,13 @@ impl Executor<'_> {
         }
     }
 
+    /// `identity` has the caller's identity for the write at a position, if there is one.
     /// `is_for_sync`: the request's `SyncId` was checked against all its tables.
     pub(super) async fn write_parts(
         self,
         writes: &[(&OpenTable, &Write)],
         positions: Vec<usize>,
+        identity: impl Fn(usize) -> Option<RequestId>,
         is_for_sync: bool,
     ) -> Vec<Fate<Option<Written>>> {
         let mut with_old = Vec::new();
@@ -152,7 +154,7 @@ impl Executor<'_> {
             ItemWrite {
                 table: if is_for_sync { table.for_sync() } else { table },
                 write: with_old.get(position).unwrap_or(write),
-                request: None,
+                request: identity(position),
             }
         };
         let sent: Vec<_> = positions.iter().map(item).collect();

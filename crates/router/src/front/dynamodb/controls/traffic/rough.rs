@@ -178,7 +178,7 @@ impl Rough {
             return;
         }
         match subject.operation {
-            Op::BatchGetItem | Op::BatchInsertItem | Op::BatchWriteItem => {
+            Op::BatchGetItem | Op::BatchReplaceItem | Op::BatchWriteItem => {
                 self.withhold(subject, plan, (Effect::Unprocessed, Event::Unprocessed(1)));
             }
             Op::BatchExecuteStatement => {

@@ -101,7 +101,7 @@ impl Effect {
             Self::Throttle(_) | Self::Fail | Self::LoseAnswer { .. } | Self::Delay { .. } => true,
             Self::Unprocessed(_) => matches!(
                 operation,
-                Op::BatchGetItem | Op::BatchInsertItem | Op::BatchWriteItem
+                Op::BatchGetItem | Op::BatchReplaceItem | Op::BatchWriteItem
             ),
             Self::ShortPage(_) => matches!(operation, Op::Query | Op::Scan | Op::ExecuteStatement),
             Self::Stale => matches!(

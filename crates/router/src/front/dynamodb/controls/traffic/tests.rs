@@ -316,14 +316,14 @@ fn rough_leaves_one_part_of_a_batch_unless_it_repeats_such_a_part() {
 }
 
 #[test]
-fn a_rule_and_rough_leave_a_part_of_an_insert_unprocessed() {
+fn a_rule_and_rough_leave_a_part_of_a_batch_of_replacements_unprocessed() {
     let (orders, keys) = (table("orders"), keys(3));
     let all = parts(&orders, &keys, Access::Write);
-    let insert = subject(Op::BatchInsertItem, &all);
-    let mut rules = rules(&[json!({"effect": "unprocessed", "operation": "BatchInsertItem"})]);
-    let by_rule = plan(insert, |it, plan| rules.decide(it, plan));
+    let batch = subject(Op::BatchReplaceItem, &all);
+    let mut rules = rules(&[json!({"effect": "unprocessed", "operation": "BatchReplaceItem"})]);
+    let by_rule = plan(batch, |it, plan| rules.decide(it, plan));
     assert_eq!(withheld(&by_rule), [2]);
-    let by_rough = plan(insert, |it, plan| Rough::new(1, None).decide(it, plan));
+    let by_rough = plan(batch, |it, plan| Rough::new(1, None).decide(it, plan));
     assert_eq!(withheld(&by_rough).len(), 1);
 }
 
