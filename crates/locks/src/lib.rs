@@ -13,12 +13,11 @@ mod checked;
 #[cfg(feature = "checked")]
 pub use checked::{
     mutex::{Condvar, MappedMutexGuard, Mutex, MutexGuard},
-    rw_lock::{RwLock, RwLockReadGuard, RwLockUpgradableReadGuard, RwLockWriteGuard},
+    rw_lock::{RwLock, RwLockReadGuard, RwLockWriteGuard},
 };
 #[cfg(not(feature = "checked"))]
 pub use parking_lot::{
-    Condvar, MappedMutexGuard, Mutex, MutexGuard, RwLock, RwLockReadGuard,
-    RwLockUpgradableReadGuard, RwLockWriteGuard,
+    Condvar, MappedMutexGuard, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard,
 };
 
 #[cfg(all(feature = "watch", feature = "checked"))]

@@ -2545,18 +2545,6 @@ catalogue! {
         needs: "damage, or many new keys since the first pass",
         caught_by: Test("storage"),
     }
-    JumpIgnoresView "jump-ignores-view" {
-        mistake: "A scan of the memtable jumps to the next key before it has found the version of its view.",
-        violates: "a scan returns all items of its view",
-        needs: "several writes of one key while a view is open",
-        caught_by: Test("storage"),
-    }
-    BackwardJumpKeepsOldVersion "backward-jump-keeps-old-version" {
-        mistake: "A backward scan of the memtable jumps to the next key from an old version.",
-        violates: "a scan returns all items of its view",
-        needs: "several writes of one key",
-        caught_by: Test("storage"),
-    }
     ListUnsynced "list-unsynced" {
         mistake: "The state store renames its new list without syncing it.",
         violates: "a crash keeps all that was persisted",
@@ -2852,21 +2840,21 @@ catalogue! {
         caught_by: Test("storage"),
     }
     ViewLosesReplaced "view-loses-replaced" {
-        mistake: "A write replaces a pending operation that an open view still needs.",
+        mistake: "A write frees a revision in the memtable that an open view still needs.",
         violates: "a view never changes",
         needs: "a view between two writes of one key",
         caught_by: Test("storage"),
     }
-    ScanMissesPending "scan-misses-pending" {
-        mistake: "A scan reads only the tree, although its range has pending operations.",
+    ScanLosesReplaced "scan-loses-replaced" {
+        mistake: "A write frees a revision in the memtable that a scan without a view still needs.",
         violates: "a scan returns all items of its view",
-        needs: "a scan soon after a write",
+        needs: "a write of a key that a long scan has not reached",
         caught_by: Test("storage"),
     }
-    FlushMissesPending "flush-misses-pending" {
-        mistake: "The state store seals a memtable without the pending operations of its journal.",
-        violates: "a crash keeps all that was persisted",
-        needs: "a restart soon after a flush",
+    UnfinishedWriteHidesReplaced "unfinished-write-hides-replaced" {
+        mistake: "Until a write has finished, readers find no revision of the keys that it replaces.",
+        violates: "a view never changes",
+        needs: "a read between two steps of a write",
         caught_by: Test("storage"),
     }
     UncachedBlockSkipped "uncached-block-skipped" {

@@ -9,7 +9,6 @@ use super::order::{Place, Taken};
 
 pub type RwLockReadGuard<'a, T> = Guard<parking_lot::RwLockReadGuard<'a, T>>;
 pub type RwLockWriteGuard<'a, T> = Guard<parking_lot::RwLockWriteGuard<'a, T>>;
-pub type RwLockUpgradableReadGuard<'a, T> = Guard<parking_lot::RwLockUpgradableReadGuard<'a, T>>;
 
 pub struct RwLock<T: ?Sized> {
     created: Place,
@@ -72,22 +71,5 @@ impl<T: ?Sized> RwLock<T> {
         let held = self.taken().wait();
         let inner = self.inner.write();
         Guard { inner, held }
-    }
-
-    #[track_caller]
-    pub fn upgradable_read(&self) -> RwLockUpgradableReadGuard<'_, T> {
-        let held = self.taken().wait();
-        let inner = self.inner.upgradable_read();
-        Guard { inner, held }
-    }
-}
-
-impl<'a, T: ?Sized> RwLockUpgradableReadGuard<'a, T> {
-    pub fn upgrade(guard: Self) -> RwLockWriteGuard<'a, T> {
-        guard.held.wait_again();
-        Guard {
-            inner: parking_lot::RwLockUpgradableReadGuard::upgrade(guard.inner),
-            held: guard.held,
-        }
     }
 }

@@ -264,9 +264,7 @@ impl Compactor {
             .filter(|it| *it <= now && now.elapsed() < IDLE_LOOK)
         {
             let begun = Instant::now();
-            let found = self
-                .garbage
-                .survey_next(&version, &shared.pending, state, budget);
+            let found = self.garbage.survey_next(&version, state, budget);
             let pause = (begun.elapsed() * SURVEY_PART / haste).min(longest_pause);
             self.next_survey = found.map(|has_found| if has_found { due } else { due + pause });
         }

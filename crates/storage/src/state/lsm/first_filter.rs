@@ -231,7 +231,7 @@ impl Shared {
         self.first_filters.add(&[table], &hashes);
         let _no_other_change = pulse::unwatched(|| self.listing.lock());
         let filter = self.first_filters.for_tree(&self.views.version().tree);
-        self.views.change(None, |latest| {
+        self.views.change(|latest| {
             Arc::make_mut(&mut latest.tree).first_filter = filter;
         });
         self.recent.resize(self.shares().items);

@@ -109,8 +109,8 @@ impl Shared {
     }
 
     /// A flush must not take the space that the journal needs. Returns false if the store is over.
-    fn wait_for_space(&self, memtable: &Memtable) -> bool {
-        // The memtable counts more for each key, and also counts replaced and dropped values.
+    fn wait_for_space(&self, memtable: &Arc<Memtable>) -> bool {
+        // The memtable counts more for each key, and also counts dropped values.
         let mut needed = memtable.bytes() + TABLE_BYTES;
         // The newest drop at the last exact count. Only a newer drop can lower that count.
         let mut counted_drops = None;

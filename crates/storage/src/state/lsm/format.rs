@@ -16,8 +16,7 @@ use lsm_tree::{InternalValue, ValueType};
 pub(super) use self::archive::manifest;
 pub(super) use self::blocks::Reach;
 pub(super) use self::builder::{BLOCK_BYTES, Builder, Style};
-pub(super) use self::key::MapKey;
-pub(super) use self::memtable::Memtable;
+pub(super) use self::memtable::{Memtable, Revision};
 pub(super) use self::table::{Folder, Health, Listed, Probe, Table};
 use crate::state::StoreError;
 

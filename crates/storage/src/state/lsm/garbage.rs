@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 
 use super::format::Table;
-use super::pending::Pending;
 use super::plan::{MOST_REWRITTEN_BYTES, Merge};
 use super::survey::{Dead, Survey};
 use super::version::{Tree, Version, table_at};
@@ -98,7 +97,6 @@ impl Garbage {
     pub(super) fn survey_next(
         &mut self,
         version: &Version,
-        pending: &Pending,
         state: u64,
         budget: Budget,
     ) -> Option<bool> {
@@ -120,7 +118,7 @@ impl Garbage {
         });
         let (_, run, table) = due.max_by_key(|it| it.0)?;
         let known = self.0.get_mut(&table.listed.id)?;
-        let before = std::mem::replace(&mut known.survey, Survey::of(version, pending, run, table));
+        let before = std::mem::replace(&mut known.survey, Survey::of(version, run, table));
         (known.at, known.state, known.hints) = (now, Some(state), 0);
         Some(budget.gain(table, before.now) == 0 && budget.gain(table, known.survey.now) > 0)
     }

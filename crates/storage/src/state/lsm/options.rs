@@ -35,8 +35,6 @@ pub struct LsmOptions {
     pub least_memtable_bytes: u64,
     /// The memory of a memtable at most. It limits the time to open the store.
     pub most_memtable_bytes: u64,
-    /// How many keys wait for the memtable, where a later write may replace them.
-    pub pending_keys: usize,
     /// Maximum number of open table files.
     pub open_files: usize,
     /// Compaction stops when no more than this many bytes are free on the disk.
@@ -71,7 +69,6 @@ impl Default for LsmOptions {
             recent_everything: false,
             least_memtable_bytes: 16 << 20,
             most_memtable_bytes: 320 << 20,
-            pending_keys: 2048,
             open_files: descriptors.clamp(DESCRIPTORS.0, DESCRIPTORS.1) as usize,
             keep_free_bytes: 0,
             gaps: GapLimits::default(),
@@ -131,7 +128,6 @@ impl LsmOptions {
             recent_bytes: 32 << 10,
             recent_everything: true,
             least_memtable_bytes: 64 << 10,
-            pending_keys: 16,
             merge_threads: 3,
             least_range_bytes: 1,
             least_drop_bytes: 256,

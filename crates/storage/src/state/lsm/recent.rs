@@ -1,7 +1,7 @@
 //! A cache of the most recently used items, in front of the tree.
 //!
 //! Reading an item or applying a command starts with a search in the tree. It goes through the
-//! levels of a skip list, and each step loads another cache line. This cache replaces the search
+//! levels of a B-tree, and each step loads other cache lines. This cache replaces the search
 //! with one lookup, which makes reads faster. A Put gains nothing: storing its item here costs as
 //! much as the faster lookup of the old item saves (decision 36). So writes add items only while the
 //! cache is nearly empty, and the memory stays free until a client reads.
@@ -10,11 +10,11 @@
 //!
 //! | operation | effect |
 //! |---|---|
-//! | a write, after gets find it and before it returns | counts a change of its key's *stripe*, and replaces or removes the cached value |
+//! | a write, before the tree gets it | marks its key's *stripe* with its number, and replaces or removes the cached value |
 //! | a read that finds its key here | returns the cached value |
-//! | a read that does not | reads the tree, and caches the value unless its stripe has changed meanwhile |
+//! | a read that does not | reads the tree, and caches the value if its stripe's last write had finished before |
 //!
-//! Keys are spread over the stripes by their hashes. A stripe's lock covers its count and the
+//! Keys are spread over the stripes by their hashes. A stripe's lock covers its mark and the
 //! change of the cache, and writes run one at a time. So an older value can't replace a newer one.
 //! During a write, a read may return the old value, even after another read has returned the new
 //! one. [`StateStore::get`] allows this.
@@ -24,10 +24,10 @@
 //! [`StateStore::get`]: crate::state::StateStore::get
 
 use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 
 use bytes::Bytes;
-use locks::Mutex;
+use locks::{Mutex, MutexGuard};
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use xxhash_rust::xxh3::xxh3_64;
@@ -53,12 +53,29 @@ const STRIPES: usize = 1024;
 pub(super) struct Recent {
     kept: Cache<Bytes, Bytes, InBytes>,
     hits: AtomicU64,
-    /// Whether writes add items, and the bytes until they look again.
-    adding: Mutex<(bool, u64)>,
+    /// Held during a write.
+    adding: Mutex<Adding>,
+    /// How many writes have finished.
+    finished: AtomicU64,
     /// Whether keys that are not items are cached too.
     everything: bool,
-    /// The number of changes in each stripe.
+    /// For each stripe, the value that `finished` has after the last write to it.
     stripes: Vec<Mutex<u64>>,
+}
+
+#[derive(Default)]
+struct Adding {
+    /// Whether writes add the items that the cache lacks.
+    is_on: bool,
+    /// The bytes that writes bring until they look at the cache's size again.
+    until_look: u64,
+}
+
+/// A write in progress. Drop it when gets find the write in the tree.
+pub(super) struct Writing<'a> {
+    recent: &'a Recent,
+    adding: MutexGuard<'a, Adding>,
+    number: u64,
 }
 
 #[derive(Clone)]
@@ -78,6 +95,7 @@ impl Recent {
             kept: Cache::with_weighter(entries, bytes, InBytes),
             hits: AtomicU64::default(),
             adding: Mutex::default(),
+            finished: AtomicU64::default(),
             everything,
             stripes: (0..STRIPES).map(|_| Mutex::default()).collect(),
         }
@@ -110,15 +128,15 @@ impl Recent {
         if let Some(value) = self.get(key) {
             return Ok(Some(value));
         }
-        let stripe = self.stripe(key);
-        let before = *stripe.lock();
+        let finished = self.finished.load(Acquire);
         let found = read()?;
+        // The value may be a slice of a whole block.
+        let found = found.map(|value| Bytes::copy_from_slice(&value));
         if let Some(value) = found.as_ref().filter(|_| self.wants(key)) {
-            // The value is a slice of a whole block.
-            let (key, value) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
-            let changes = stripe.lock();
-            if *changes == before || mutant!(StaleReadFillsCache) {
-                self.kept.insert(key, value);
+            let key = Bytes::copy_from_slice(key);
+            let last_write = self.stripe(&key).lock();
+            if *last_write <= finished || mutant!(StaleReadFillsCache) {
+                self.kept.insert(key, value.clone());
             }
         }
         Ok(found)
@@ -135,36 +153,54 @@ impl Recent {
 
     /// Removes the cached values in the ranges of these drops.
     pub(super) fn forget(&self, drops: &Drops) {
+        let writing = self.begin_write();
         for stripe in &self.stripes {
-            *stripe.lock() += 1;
+            *stripe.lock() = writing.number;
         }
+        drop(writing);
         self.kept.retain(|key, _| {
             pulse::beat();
             !drops.hides(key, 0)
         });
     }
 
-    /// Updates the cache after a write to the tree.
-    pub(super) fn wrote(&self, operations: Vec<(Bytes, Option<Bytes>)>) {
-        if operations.is_empty() {
-            return;
-        }
-        let (adds, until_look) = &mut *self.adding.lock();
-        if *until_look == 0 {
+    /// Call it before the tree gets a write.
+    pub(super) fn begin_write(&self) -> Writing<'_> {
+        let mut adding = self.adding.lock();
+        if adding.until_look == 0 {
             let most = self.kept.capacity() / WRITTEN_PART;
-            (*adds, *until_look) = (self.kept.weight() < most, LOOK_BYTES.min(most / 4));
+            adding.is_on = self.kept.weight() < most;
+            adding.until_look = LOOK_BYTES.min(most / 4);
         }
-        for (key, value) in operations {
-            let weight = value.as_ref().map_or(0, |it| InBytes.weight(&key, it));
-            *until_look = until_look.saturating_sub(weight);
-            let mut changes = self.stripe(&key).lock();
-            *changes += 1;
-            match value {
-                Some(value) if *adds || self.has(&key) => self.kept.insert(key, value),
-                Some(_) => {}
-                None => drop(self.kept.remove(&key)),
+        Writing {
+            recent: self,
+            adding,
+            number: self.finished.load(Relaxed) + 1,
+        }
+    }
+}
+
+impl Writing<'_> {
+    /// Replaces the cached value of a key. `None` removes it.
+    pub(super) fn replace(&mut self, key: &Bytes, value: Option<&Bytes>) {
+        let recent = self.recent;
+        let weight = value.map_or(0, |it| InBytes.weight(key, it));
+        self.adding.until_look = self.adding.until_look.saturating_sub(weight);
+        let mut last_write = recent.stripe(key).lock();
+        *last_write = self.number;
+        match value {
+            Some(value) if self.adding.is_on || recent.has(key) => {
+                recent.kept.insert(key.clone(), value.clone());
             }
+            Some(_) => {}
+            None => drop(recent.kept.remove(key)),
         }
+    }
+}
+
+impl Drop for Writing<'_> {
+    fn drop(&mut self) {
+        self.recent.finished.store(self.number, Release);
     }
 }
 
@@ -180,12 +216,20 @@ mod tests {
         assert_eq!(recent.get(b"calm").unwrap(), "old");
         for (key, written) in [("put", Some(Bytes::from("new"))), ("deleted", None)] {
             let overtaken = || {
-                recent.wrote(vec![(key.into(), written.clone())]);
+                recent.begin_write().replace(&key.into(), written.as_ref());
                 old()
             };
             recent.get_or_fill(key.as_bytes(), overtaken).unwrap();
             assert_eq!(recent.get(key.as_bytes()), written);
         }
+
+        let mut writing = recent.begin_write();
+        writing.replace(&"unfinished".into(), None);
+        recent.get_or_fill(b"unfinished", old).unwrap();
+        drop(writing);
+        assert_eq!(recent.get(b"unfinished"), None);
+        recent.get_or_fill(b"unfinished", old).unwrap();
+        assert!(recent.has(b"unfinished"), "the write has finished");
     }
 
     #[test]
@@ -195,10 +239,10 @@ mod tests {
             Bytes::from(it.to_string())
         });
         for number in 0..5000 {
-            recent.wrote(vec![(key(number), Some(value.clone()))]);
+            recent.begin_write().replace(&key(number), Some(&value));
         }
         assert!((1 << 18..1 << 19).contains(&recent.kept.weight()));
-        recent.wrote(vec![(key(0), Some("new".into()))]);
+        recent.begin_write().replace(&key(0), Some(&"new".into()));
         assert_eq!(recent.get(&key(0)).unwrap(), "new");
         for bytes in [1 << 20, 1 << 18, 1 << 19] {
             recent.resize(bytes);

@@ -44,7 +44,6 @@ impl Shared {
 
     /// The keys of a range, unless reading them exceeds the budget of bytes, or may meet damage.
     fn few_keys(&self, range: &KeyRange, budget: &mut u64) -> Option<Vec<Bytes>> {
-        self.move_pending_in(range);
         let (version, keys) = (self.views.version(), shared(range));
         if version.tree.holes.iter().any(|it| overlap(&it.keys, &keys))
             || version.tree.tables_in(&keys).any(|it| !it.is_sound())

@@ -54,7 +54,6 @@ impl LsmView {
 
     /// See [`Version::sources`]. They don't keep the view open. The range must not be empty.
     fn sources(&self, range: &KeyRange, is_backward: bool) -> (Vec<format::Entries<'static>>, u64) {
-        self.shared.move_pending_in(range);
         self.version
             .sources(&drops::shared(range), self.seqno, is_backward, self.reach)
     }
@@ -134,8 +133,7 @@ impl LsmView {
 
     /// A get that does not count as a look-up in the metrics.
     fn get_uncounted(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let pending = self.shared.pending.get(key, self.seqno);
-        pending.map_or_else(|| self.version.get(key, self.seqno, self.reach), Ok)
+        self.version.get(key, self.seqno, self.reach)
     }
 }
 

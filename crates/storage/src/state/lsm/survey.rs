@@ -9,7 +9,6 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::drops::Keys;
 use super::format::{Entry, Probe, SeqNo, Table};
-use super::pending::Pending;
 use super::plan::Kind;
 use super::shortcuts::after;
 use super::version::Version;
@@ -58,7 +57,7 @@ fn sampled_blocks(table: &Table) -> Result<Vec<Keys>, StoreError> {
 
 impl Survey {
     /// What can't be read counts as alive. The check learns of the error from the table.
-    pub(super) fn of(version: &Version, pending: &Pending, run: usize, table: &Arc<Table>) -> Self {
+    pub(super) fn of(version: &Version, run: usize, table: &Arc<Table>) -> Self {
         let mut survey = Self::default();
         for (number, block) in (SAMPLES..).zip(sampled_blocks(table).unwrap_or_default()) {
             stint::give_way();
@@ -75,20 +74,18 @@ impl Survey {
                 position < end
             });
             if let Some(entry) = sample {
-                survey.add(version, pending, run, entry, table.bytes.div_ceil(SAMPLES));
+                survey.add(version, run, entry, table.bytes.div_ceil(SAMPLES));
             }
         }
         survey
     }
 
-    fn add(&mut self, version: &Version, pending: &Pending, run: usize, own: &Entry, bytes: u64) {
+    fn add(&mut self, version: &Version, run: usize, own: &Entry, bytes: u64) {
         let (key, newer_runs) = (&own.key[..], &version.tree.runs[run + 1..]);
         let is_needed = version.needs(own, run, Kind::Rewrite);
-        let in_tables =
-            (!is_needed).then(|| version.in_runs(newer_runs, Probe::new(key)).ok()??.value);
-        let in_memory = pending
-            .get(key, SeqNo::MAX)
-            .or_else(|| Some(version.in_memtables(key, SeqNo::MAX)?.value));
+        let probe = Probe::new(key);
+        let in_tables = (!is_needed).then(|| version.in_runs(newer_runs, probe).ok()??.value);
+        let in_memory = version.in_memtables(probe, SeqNo::MAX).map(|it| it.value);
         let anywhere = in_memory.or(in_tables.clone());
         for (dead, successor) in [(&mut self.now, in_tables), (&mut self.flushed, anywhere)] {
             let Some(value) = successor else { continue };

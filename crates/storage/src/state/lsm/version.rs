@@ -1,6 +1,6 @@
 //! A *version* is all that a read needs: the memtables, the tables and the drops of one moment.
 //!
-//! It never changes, except that its active memtable grows. A flush or a merge builds the next one,
+//! It never changes, except that writes go to its active memtable. A flush or a merge builds the next one,
 //! so readers never wait for them.
 
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::drops::{Drops, Keys, common, overlapping};
 use super::first_filter::KeyBits;
-use super::format::{Entries, Entry, Memtable, Probe, Reach, SeqNo, Table, directed};
+use super::format::{Entries, Entry, Memtable, Probe, Reach, Revision, SeqNo, Table, directed};
 use crate::keys::{Marker, contains};
 use crate::state::StoreError;
 
@@ -151,10 +151,10 @@ impl Version {
         view: SeqNo,
         reach: Reach,
     ) -> Result<Option<Bytes>, StoreError> {
-        if let Some(entry) = self.in_memtables(key, view) {
-            return Ok(entry.value.filter(|_| !self.drops.hides(key, entry.seqno)));
-        }
         let probe = Probe::within(key, reach);
+        if let Some(found) = self.in_memtables(probe, view) {
+            return Ok(found.value.filter(|_| !self.drops.hides(key, found.seqno)));
+        }
         let mut found = self.in_runs(self.tree.runs_for(probe), probe)?;
         for Hole { table, .. } in self.tree.holes_at(key).filter(|_| !mutant!(HoleNotAsked)) {
             if found
@@ -168,8 +168,8 @@ impl Version {
         Ok(found.and_then(|it| it.value))
     }
 
-    pub(super) fn in_memtables(&self, key: &[u8], view: SeqNo) -> Option<Entry> {
-        self.memtables().find_map(|it| it.get(key, view))
+    pub(super) fn in_memtables(&self, probe: Probe<'_>, view: SeqNo) -> Option<Revision> {
+        self.memtables().find_map(|it| it.get(probe, view))
     }
 
     /// The newest entry of a key in some runs.

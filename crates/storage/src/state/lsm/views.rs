@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use locks::RwLock;
 
+use super::drops::Keys;
 use super::format::SeqNo;
 use super::version::Version;
 
@@ -44,20 +45,22 @@ impl Views {
         state.open.keys().next().copied().unwrap_or(state.next)
     }
 
-    /// Sets the number of new views. All batches below it must be complete. Returns the newest view
-    /// that is open at that moment.
-    pub(super) fn publish(&self, next: SeqNo) -> Option<SeqNo> {
+    /// Shows a batch and its drops to new views. Returns the newest view that is open at that moment.
+    pub(super) fn publish(&self, seqno: SeqNo, drops: &[Keys]) -> Option<SeqNo> {
         let mut state = self.0.write();
-        state.next = next;
+        for keys in drops {
+            let version = Arc::make_mut(&mut state.version);
+            Arc::make_mut(&mut version.drops).add(keys.clone(), seqno);
+        }
+        state.next = seqno + 1;
         state.open.keys().next_back().copied()
     }
 
-    /// Changes the version of new views, and perhaps their number. Readers wait meanwhile.
-    pub(super) fn change(&self, next: Option<SeqNo>, change: impl FnOnce(&mut Version)) {
+    /// Changes the version of new views. Readers wait meanwhile.
+    pub(super) fn change(&self, change: impl FnOnce(&mut Version)) {
         let mut state = self.0.write();
         let replaced = Arc::clone(&state.version);
         change(Arc::make_mut(&mut state.version));
-        state.next = next.unwrap_or(state.next);
         // Freeing a large tree needs no lock.
         drop((state, replaced));
     }

@@ -1,9 +1,9 @@
 //! Writes batches, and makes writers wait while flushes or merges are behind.
 //!
-//! A batch goes to the journal and, by way of [`pending`](super::pending), to the memtable. That is
-//! much quicker than the flushes and merges that follow. Without a bound, memtables would fill the
-//! memory and runs would fill the disk. So [`Shared::admit`] delays a batch in three cases, which
-//! are called *write stalls*. It never refuses a batch for these reasons.
+//! A batch goes to the journal and to the memtable. That is much quicker than the flushes and merges
+//! that follow. Without a bound, memtables would fill the memory and runs would fill the disk. So
+//! [`Shared::admit`] delays a batch in three cases, which are called *write stalls*. It never refuses
+//! a batch for these reasons.
 //!
 //! | case | the batch waits until |
 //! |---|---|
@@ -54,9 +54,9 @@ const SAMPLE_EVERY: u64 = 16;
 /// The writer keeps at most this many samples.
 const MOST_SAMPLES: usize = 1024;
 
-/// What an operation takes in a memtable besides its key and value: a node of the skip list, and
-/// the counters of its two buffers.
-pub(super) const OPERATION_BYTES: u64 = 200;
+/// What an operation takes in a memtable besides its key and value: its share of a node, which is
+/// two thirds full, and the counters of its two buffers.
+pub(super) const OPERATION_BYTES: u64 = 224;
 /// The journal is synced in parts of this size, so that the log never waits for a long sync.
 pub(super) const SYNC_BYTES: u64 = 1 << 20;
 
@@ -93,8 +93,6 @@ pub(super) struct Writer {
     paid_at: Instant,
     /// When the earlier batches of bulk writers will be paid for at their own, lower rate.
     bulk_paid_at: Instant,
-    /// Where the next slice of pending operations begins.
-    cursor: Bytes,
     /// The counts for metrics.
     pub(super) activity: Activity,
 }
@@ -117,7 +115,6 @@ impl Writer {
             flush_is_postponed: false,
             paid_at: Instant::now(),
             bulk_paid_at: Instant::now(),
-            cursor: Bytes::new(),
             activity: Activity::default(),
         }
     }
@@ -219,7 +216,6 @@ impl Shared {
     ) -> Result<(), StoreError> {
         self.failure.check()?;
         let bytes: u64 = batches.iter().map(|it| it.bytes() as u64).sum();
-        let mut cached = Vec::new();
         let is_cold = batches.iter().all(|it| it.is_cold);
         let was_due = writer.is_due();
         let needed_sync = writer.needs_sync();
@@ -227,33 +223,25 @@ impl Shared {
         let journaled = writer.journal.append(seqno, drops, &batches);
         let journaled = journaled.map_err(|e| self.fail(StoreError::io("write", e)))?;
         self.note_in_gaps(seqno, drops, &batches);
+        let mut caching = self.recent.begin_write();
         for (key, value) in batches.iter().flat_map(Batch::iter) {
             if self.recent.wants(key) {
                 if value.is_none() {
                     writer.note_removal(key, SAMPLE_EVERY);
                 }
-                cached.push((key.clone(), value.filter(|_| !is_cold).cloned()));
+                caching.replace(key, value.filter(|_| !is_cold));
             }
             writer.bytes += OPERATION_BYTES;
         }
-        if drops.is_empty() {
-            self.add_pending(seqno, batches);
-        } else {
-            // Gets don't compare pending operations with drops.
-            self.add_to_memtable(seqno, batches);
-            self.views.change(Some(seqno + 1), |version| {
-                for keys in drops {
-                    Arc::make_mut(&mut version.drops).add(keys.clone(), seqno);
-                }
-            });
-            writer.bytes += drops.len() as u64 * OPERATION_BYTES;
-            for key in drops.iter().flat_map(|it| [&it.start, &it.end]) {
-                writer.note_removal(key, 1);
-            }
-        }
+        let memtable = Arc::clone(&self.views.version().active);
+        memtable.add(seqno, batches.into_iter().flatten());
+        memtable.finish(|| self.views.publish(seqno, drops));
+        drop(caching);
         pulse::beat();
-        self.recent.wrote(cached);
-        self.trim_pending(&mut writer.cursor);
+        for key in drops.iter().flat_map(|it| [&it.start, &it.end]) {
+            writer.note_removal(key, 1);
+        }
+        writer.bytes += drops.len() as u64 * OPERATION_BYTES;
         writer.bytes += bytes;
         writer.unsynced_bytes += journaled;
         writer.activity.received_bytes += bytes;
@@ -362,12 +350,9 @@ impl Shared {
         writer.sealed_bytes = std::mem::take(&mut writer.bytes);
         writer.begun = Instant::now();
         writer.removals = 0;
-        if !mutant!(FlushMissesPending) {
-            self.move_all_pending();
-        }
         let memtable = Arc::clone(&self.views.version().active);
         let last_batch = self.views.next() - 1;
-        self.views.change(None, |it| {
+        self.views.change(|it| {
             it.sealed = Some(std::mem::replace(&mut it.active, empty));
         });
         self.retired

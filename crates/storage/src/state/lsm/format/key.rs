@@ -3,18 +3,16 @@
 //! A search compares dozens of keys, and each key's buffer would miss the processor's cache. So the
 //! map itself holds the *head* of each key. That covers an item's shard and the hash of its partition.
 
-use std::borrow::Borrow;
 use std::cmp::Ordering;
 
 use bytes::Bytes;
 
 const HEAD_WORDS: usize = 4;
 
-/// Sorts like its bytes. The head is last, so that it lies beside the links of a skip list.
+/// Sorts like its bytes.
 #[derive(Clone, PartialEq, Eq)]
-#[repr(C)]
-pub(crate) struct MapKey {
-    pub(crate) bytes: Bytes,
+pub(super) struct MapKey {
+    pub(super) bytes: Bytes,
     /// The first bytes, filled up with zeros.
     head: [u64; HEAD_WORDS],
 }
@@ -40,12 +38,6 @@ impl PartialOrd for MapKey {
     #[inline]
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
-    }
-}
-
-impl Borrow<[u8]> for MapKey {
-    fn borrow(&self) -> &[u8] {
-        &self.bytes
     }
 }
 

@@ -1,105 +1,120 @@
-//! A sorted map in memory, with every version of each key.
+//! A sorted map in memory, with the newest operation on each key.
 //!
-//! Most gets ask for a key that it lacks. A Bloom filter spares them the search.
+//! Most keys of a log entry are replaced within milliseconds: the shard's metadata, the record of a
+//! prepared transaction, an item with an intent. So a write replaces its key's *revision* in place.
+//! The old revision stays only if a reader may need it:
 //!
-//! A counter or a lease may have thousands of versions. A scan steps over a few, and then searches.
+//! | reader | finds the old revision because |
+//! |---|---|
+//! | a view or a scan from before the write | the write moves it to `kept`, until the memtable ends |
+//! | a view that begins during the write, or a get | it is in `replacing` until the write finishes |
+//!
+//! For example, the batches 1, 2 and 3 write one key. A view with the number 2 sees only batch 1, and
+//! stays open. Batch 2 then keeps revision 1. Batch 3 frees revision 2, which no open view sees.
+//!
+//! The maps are B-trees behind one lock. An insert misses the processor's cache on a few levels only,
+//! and needs no allocation of its own. Readers and the writer take the lock for a few keys at a time.
+//! Most gets ask for a key that the memtable lacks. A Bloom filter spares them the lock and the search.
 
-use std::cmp::{Ordering, Reverse};
-use std::ops::Bound::{Excluded, Included};
+mod cursor;
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry::{Occupied, Vacant};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
-use crossbeam_skiplist::{SkipMap, map};
-use xxhash_rust::xxh3::xxh3_64;
+use locks::{Mutex, RwLock};
 
-use super::{Entry, MapKey, SeqNo};
+use self::cursor::{Cursor, OpenCursors};
+use super::key::MapKey;
+use super::{Probe, SeqNo};
 use crate::state::lsm::drops::Keys;
 
 /// The filter has one word for this much of the memtable's memory. That is at most ten entries.
 const BYTES_PER_WORD: u64 = 2 << 10;
 /// More than an entry takes in a table besides its key and value.
 const ENTRY_BYTES: u64 = 80;
-/// A scan steps to so many versions of a key, before it jumps over the others.
-const MOST_STEPS: u32 = 2;
+/// The writer releases the lock after so many keys.
+const SLICE_KEYS: usize = 128;
 
 pub(crate) struct Memtable {
-    entries: SkipMap<Place, Option<Bytes>>,
-    /// The locks that show an entry to readers also show its bits.
+    maps: RwLock<Maps>,
+    /// A scan may outlive its view, so the memtable counts its own.
+    cursors: Mutex<OpenCursors>,
+    /// The lock that finishes a write also shows its bits to readers.
     filter: Vec<AtomicU64>,
-    key_bytes: AtomicU64,
-    bytes: AtomicU64,
 }
 
-/// Sorts by key, and then the newest first. See [`MapKey`] for the order of the fields.
-#[derive(PartialEq, Eq)]
-#[repr(C)]
-struct Place {
-    seqno: Reverse<SeqNo>,
-    key: MapKey,
+/// What one batch has done to a key.
+#[derive(Clone)]
+pub(crate) struct Revision {
+    pub(crate) seqno: SeqNo,
+    /// `None` is a deletion.
+    pub(crate) value: Option<Bytes>,
 }
 
-impl Place {
-    fn new(key: Bytes, seqno: SeqNo) -> Self {
-        let (seqno, key) = (Reverse(seqno), key.into());
-        Self { seqno, key }
-    }
-}
-
-impl Ord for Place {
-    #[inline]
-    fn cmp(&self, other: &Self) -> Ordering {
-        (&self.key, &self.seqno).cmp(&(&other.key, &other.seqno))
-    }
-}
-
-impl PartialOrd for Place {
-    #[inline]
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-type Node<'a> = map::Entry<'a, Place, Option<Bytes>>;
-
-fn is_visible(node: &Node<'_>, view: SeqNo) -> bool {
-    node.key().seqno.0 < view
-}
-
-/// Counts the steps of a scan between versions of one key.
 #[derive(Default)]
-struct Steps(u32);
+struct Maps {
+    newest: BTreeMap<MapKey, Revision>,
+    /// The total sizes in `newest`.
+    key_bytes: usize,
+    value_bytes: usize,
+    /// The batch that is being written. No reader sees it yet.
+    unfinished: Option<SeqNo>,
+    /// The revisions that this batch has replaced.
+    replacing: BTreeMap<Place, Revision>,
+    /// Replaced revisions that a reader needed when their batch finished.
+    kept: BTreeMap<Place, Revision>,
+}
 
-impl Steps {
-    /// Whether the scan should jump instead of taking this step.
-    fn are_used_up(&mut self, from: &Node<'_>, to: Option<&Node<'_>>) -> bool {
-        // Unlike `==`, it compares the heads first.
-        let is_same_key = to.is_some_and(|it| it.key().key.cmp(&from.key().key).is_eq());
-        self.0 = if is_same_key { self.0 + 1 } else { 0 };
-        let are_used_up = self.0 == MOST_STEPS;
-        if are_used_up {
-            self.0 = 0;
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Place {
+    key: MapKey,
+    seqno: SeqNo,
+}
+
+impl Revision {
+    fn value_bytes(&self) -> usize {
+        self.value.as_ref().map_or(0, Bytes::len)
+    }
+}
+
+impl Maps {
+    fn insert(&mut self, key: Bytes, new: Revision) {
+        self.value_bytes += new.value_bytes();
+        match self.newest.entry(key.into()) {
+            Vacant(place) => {
+                self.key_bytes += place.key().bytes.len();
+                place.insert(new);
+            }
+            Occupied(mut place) => {
+                let old = place.insert(new);
+                self.value_bytes -= old.value_bytes();
+                let (key, seqno) = (place.key().clone(), old.seqno);
+                self.replacing.insert(Place { key, seqno }, old);
+            }
         }
-        are_used_up
     }
-}
 
-fn entry(found: &Node<'_>) -> Entry {
-    Entry {
-        key: found.key().key.bytes.clone(),
-        seqno: found.key().seqno.0,
-        value: found.value().clone(),
-    }
-}
-
-type Borrowed<'a> = Box<dyn Iterator<Item = Entry> + Send + 'a>;
-
-self_cell::self_cell! {
-    struct Cursor {
-        owner: Arc<Memtable>,
-        #[covariant]
-        dependent: Borrowed,
+    /// The revision of a key that a view sees, given the newest one.
+    fn seen<'a>(&'a self, key: &MapKey, newest: &'a Revision, view: SeqNo) -> Option<&'a Revision> {
+        let view = self.unfinished.map_or(view, |it| it.min(view));
+        if newest.seqno < view {
+            return Some(newest);
+        }
+        let end = Place {
+            key: key.clone(),
+            seqno: view,
+        };
+        let last_in = |replaced: &'a BTreeMap<Place, Revision>| {
+            let (place, revision) = replaced.range(..&end).next_back()?;
+            (place.key == *key).then_some(revision)
+        };
+        last_in(&self.replacing)
+            .filter(|_| !mutant!(UnfinishedWriteHidesReplaced))
+            .or_else(|| last_in(&self.kept))
     }
 }
 
@@ -114,144 +129,98 @@ impl Memtable {
     pub(crate) fn new(expected_bytes: u64) -> Self {
         let words = 0..=expected_bytes / BYTES_PER_WORD;
         Self {
-            entries: SkipMap::new(),
+            maps: RwLock::default(),
+            cursors: Mutex::default(),
             filter: words.map(|_| AtomicU64::default()).collect(),
-            key_bytes: AtomicU64::default(),
-            bytes: AtomicU64::default(),
         }
     }
 
     /// A key's word in the filter, and its three bits there.
-    fn bits_of(&self, key: &[u8]) -> (&AtomicU64, u64) {
-        let hash = xxh3_64(key);
-        let bit = |shift: u32| 1_u64 << ((hash >> shift) % 64);
-        let word = &self.filter[(hash >> 32) as usize % self.filter.len()];
-        (word, bit(0) | bit(6) | bit(12))
+    fn bits_of(&self, probe: Probe<'_>) -> (&AtomicU64, u64) {
+        let bit = |shift: u32| 1_u64 << ((probe.hash >> shift) % 64);
+        let word = (u128::from(probe.hash) * self.filter.len() as u128) >> 64;
+        (&self.filter[word as usize], bit(0) | bit(6) | bit(12))
     }
 
-    pub(crate) fn insert(&self, seqno: SeqNo, key: Bytes, value: Option<Bytes>) {
-        let (word, bits) = self.bits_of(&key);
-        word.fetch_or(bits, Relaxed);
-        let bytes = key.len() + value.as_ref().map_or(0, Bytes::len);
-        self.bytes.fetch_add(bytes as u64 + ENTRY_BYTES, Relaxed);
-        self.key_bytes.fetch_add(key.len() as u64, Relaxed);
-        self.entries.insert(Place::new(key, seqno), value);
+    /// Adds the operations of a batch. No reader sees them until [`Self::finish`]. Only one thread at
+    /// a time may write.
+    pub(crate) fn add(
+        &self,
+        seqno: SeqNo,
+        operations: impl IntoIterator<Item = (Bytes, Option<Bytes>)>,
+    ) {
+        let mut operations = operations.into_iter().peekable();
+        while operations.peek().is_some() {
+            let mut maps = self.maps.write();
+            maps.unfinished = Some(seqno);
+            for (key, value) in operations.by_ref().take(SLICE_KEYS) {
+                let (word, bits) = self.bits_of(Probe::new(&key));
+                word.store(word.load(Relaxed) | bits, Relaxed);
+                maps.insert(key, Revision { seqno, value });
+            }
+        }
     }
 
-    /// The newest entry below `view`.
-    pub(crate) fn get(&self, key: &[u8], view: SeqNo) -> Option<Entry> {
-        let (word, bits) = self.bits_of(key);
+    /// Shows the batch to gets. At the same moment, `publish` shows it to new views. That returns the
+    /// newest view that is open.
+    pub(crate) fn finish(&self, publish: impl FnOnce() -> Option<SeqNo>) {
+        let mut maps = self.maps.write();
+        maps.unfinished = None;
+        let newest_view = publish().filter(|_| !mutant!(ViewLosesReplaced));
+        // A cursor begins while its view is open. So in this order, one of the two is noticed.
+        let newest_cursor = self.cursors.lock().newest_view;
+        let newest_reader = newest_view.max(newest_cursor.filter(|_| !mutant!(ScanLosesReplaced)));
+        let mut replaced = std::mem::take(&mut maps.replacing);
+        if let Some(reader) = newest_reader {
+            let needed = replaced.extract_if(.., |place, _| place.seqno < reader);
+            maps.kept.extend(needed);
+        }
+        // Freeing the others needs no lock.
+        drop(maps);
+    }
+
+    /// The newest revision below `view`, which must be open or else `SeqNo::MAX`.
+    pub(crate) fn get(&self, probe: Probe<'_>, view: SeqNo) -> Option<Revision> {
+        let (word, bits) = self.bits_of(probe);
         if word.load(Relaxed) & bits != bits {
             return None;
         }
-        let newest = Place::new(Bytes::copy_from_slice(key), view.checked_sub(1)?);
-        let found = self.entries.lower_bound(Included(&newest))?;
-        (found.key().key == newest.key).then(|| entry(&found))
+        let key = MapKey::from(Bytes::copy_from_slice(probe.key));
+        let maps = self.maps.read();
+        maps.seen(&key, maps.newest.get(&key)?, view).cloned()
     }
 
-    pub(crate) fn len(&self) -> usize {
-        self.entries.len()
-    }
-
-    /// More than its entries take in a table.
+    /// More than its newest entries take in a table.
     pub(crate) fn bytes(&self) -> u64 {
-        self.bytes.load(Relaxed)
+        let maps = self.maps.read();
+        (maps.key_bytes + maps.value_bytes) as u64 + maps.newest.len() as u64 * ENTRY_BYTES
     }
 
     pub(crate) fn mean_key_bytes(&self) -> u64 {
-        self.key_bytes.load(Relaxed) / self.len().max(1) as u64
+        let maps = self.maps.read();
+        (maps.key_bytes / maps.newest.len().max(1)) as u64
     }
 
     /// The newest entry of each key.
-    pub(crate) fn newest(&self) -> impl Iterator<Item = Entry> {
-        let mut last = None;
-        let entries = self.entries.iter().map(|it| entry(&it));
-        entries.filter(move |it| {
-            last.replace(it.key.clone())
-                .is_none_or(|last| last != it.key)
-        })
+    pub(crate) fn newest(self: &Arc<Self>) -> Cursor {
+        Cursor::open(self, .., SeqNo::MAX, false)
     }
 
-    /// The newest entry below `view` of each key in a range, and perhaps an older one beside it.
-    pub(crate) fn range(
-        self: &Arc<Self>,
-        keys: &Keys,
-        view: SeqNo,
-        is_backward: bool,
-    ) -> impl Iterator<Item = Entry> + use<> {
-        let mut cursor = Cursor::new(Arc::clone(self), |memtable| {
-            if is_backward {
-                Box::new(memtable.descending(keys.clone(), view))
-            } else {
-                Box::new(memtable.ascending(keys.clone(), view))
-            }
-        });
-        std::iter::from_fn(move || cursor.with_dependent_mut(|_, it| it.next()))
-    }
-
-    /// It meets the newest version of each key first.
-    fn ascending(&self, keys: Keys, view: SeqNo) -> impl Iterator<Item = Entry> {
-        let end = MapKey::from(keys.end);
-        let mut next = self.first_visible(keys.start, view);
-        let mut steps = Steps::default();
-        std::iter::from_fn(move || {
-            loop {
-                let node = next.take().filter(|it| it.key().key < end)?;
-                next = node.next();
-                if steps.are_used_up(&node, next.as_ref()) {
-                    let key = node.key().key.bytes.clone();
-                    next = if is_visible(&node, view) || mutant!(JumpIgnoresView) {
-                        self.entries.lower_bound(Excluded(&Place::new(key, 0)))
-                    } else {
-                        self.first_visible(key, view)
-                    };
-                }
-                if is_visible(&node, view) {
-                    return Some(entry(&node));
-                }
-            }
-        })
-    }
-
-    /// It meets the oldest version of each key first.
-    fn descending(&self, keys: Keys, view: SeqNo) -> impl Iterator<Item = Entry> {
-        let start = MapKey::from(keys.start);
-        let mut next = self.last_before(keys.end);
-        let mut steps = Steps::default();
-        std::iter::from_fn(move || {
-            loop {
-                let mut node = next.take().filter(|it| it.key().key >= start)?;
-                next = node.prev();
-                if steps.are_used_up(&node, next.as_ref()) {
-                    let key = node.key().key.bytes.clone();
-                    next = self.last_before(key.clone());
-                    if is_visible(&node, view) && !mutant!(BackwardJumpKeepsOldVersion) {
-                        node = self.first_visible(key, view).unwrap_or(node);
-                    }
-                }
-                if is_visible(&node, view) {
-                    return Some(entry(&node));
-                }
-            }
-        })
-    }
-
-    /// The newest version of a key below `view`, or else the first node of a later key.
-    fn first_visible(&self, key: Bytes, view: SeqNo) -> Option<Node<'_>> {
-        let newest = Place::new(key, view.checked_sub(1)?);
-        self.entries.lower_bound(Included(&newest))
-    }
-
-    /// The last node of an earlier key.
-    fn last_before(&self, key: Bytes) -> Option<Node<'_>> {
-        let first = Place::new(key, SeqNo::MAX);
-        self.entries.upper_bound(Excluded(&first))
+    /// The newest entry below `view` of each key in a range, which must not be empty. The view must
+    /// be open during this call, or else be `SeqNo::MAX`.
+    pub(crate) fn range(self: &Arc<Self>, keys: &Keys, view: SeqNo, is_backward: bool) -> Cursor {
+        Cursor::open(self, &keys.start..&keys.end, view, is_backward)
     }
 
     /// Frees it, and gives the core to waiting threads meanwhile.
     pub(crate) fn free(self) {
-        for _ in self.entries.into_iter().step_by(16) {
+        let maps = self.maps.into_inner();
+        let revisions = maps.newest.into_values().chain(maps.kept.into_values());
+        for _ in revisions.step_by(16) {
             stint::give_way();
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -162,11 +162,9 @@ fn a_page_has_what_a_map_has() {
 fn wrong_shortcuts_are_noticed() {
     use mutants::Mutant;
     for mutant in [
-        Mutant("BackwardJumpKeepsOldVersion"),
         Mutant("GapForOlderView"),
         Mutant("GapSurvivesPut"),
         Mutant("GapUnverified"),
-        Mutant("JumpIgnoresView"),
         Mutant("MarkHidesKeyFromOlderView"),
         Mutant("PutKeepsMark"),
         Mutant("UnfinishedPassMakesGap"),

@@ -11,7 +11,6 @@ fn open() -> (LsmStore, TempDir) {
     let dir = quick_dir();
     let options = LsmOptions {
         gaps: GapLimits::default(),
-        pending_keys: 0,
         ..stepped()
     };
     (LsmStore::stepped(dir.path(), &options).unwrap(), dir)
@@ -191,7 +190,7 @@ fn a_scan_learns_from_a_large_deleted_item_and_from_dropped_ones() {
     let (store, _dir) = open();
     let mut deletion = Batch::new();
     deletion.delete(rising(0));
-    store.write(put(rising(0), vec![0; 300_000])).unwrap();
+    store.write_table(put(rising(0), vec![0; 300_000]));
     store.write(deletion).unwrap();
     assert_eq!([passed(&store, 0, false), passed(&store, 0, false)], [4, 0]);
     store.write_all(Jobs::new(rising).change(300, 300)).unwrap();

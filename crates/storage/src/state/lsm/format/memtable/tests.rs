@@ -4,8 +4,9 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
-use crate::state::lsm::tests::put;
-use crate::state::{LsmOptions, LsmStore, StateStore as _, StateView};
+use crate::keys::KeyRange;
+use crate::state::lsm::tests::{everything, put};
+use crate::state::{Batch, LsmOptions, LsmStore, StateStore as _, StateView};
 
 /// A store without a cache of items, which would answer the gets.
 fn open(dir: &tempfile::TempDir) -> LsmStore {
@@ -22,32 +23,81 @@ fn contents(view: &dyn StateView, range: &KeyRange) -> BTreeMap<Bytes, Bytes> {
 }
 
 #[test]
-fn replaced_operations_never_reach_the_memtable_and_few_are_pending() {
+fn a_replaced_revision_stays_only_if_a_reader_sees_it() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(&dir);
-    let counts = || {
-        let in_memtable = store.shared.views.version().active.len();
-        (store.shared.pending.0.read().len(), in_memtable)
+    let write_often = || {
+        for value in 0..100 {
+            store.write(put("meta", vec![value])).unwrap();
+        }
+        let version = store.shared.views.version();
+        let maps = version.active.maps.read();
+        [maps.newest.len(), maps.replacing.len(), maps.kept.len()]
     };
-    for value in 0..100 {
-        store.write(put("meta", vec![value])).unwrap();
-    }
-    assert_eq!(counts(), (1, 0));
-    assert_eq!(contents(&*store.view(), &(vec![0]..vec![1])).len(), 0);
-    assert_eq!(counts(), (1, 0), "the scan had another range");
-    for key in 0..100 {
-        store.write(put(vec![key], "value")).unwrap();
-        let (pending, in_memtable) = counts();
-        assert!(pending <= store.shared.options.pending_keys);
-        assert_eq!(pending + in_memtable, usize::from(key) + 2);
-    }
+    assert_eq!(write_often(), [1, 0, 0]);
+    let view = store.view();
+    assert_eq!(write_often(), [1, 0, 1]);
+    drop(view);
+    let scan = store.view().scan(&everything());
+    assert_eq!(write_often(), [1, 0, 2]);
+    drop(scan);
+    assert_eq!(write_often(), [1, 0, 2]);
 }
 
 #[test]
-fn a_flush_takes_the_pending_operations_of_its_journal() {
+fn no_reader_sees_a_part_of_a_batch() {
+    let memtable = Arc::new(Memtable::default());
+    let set = |key: &'static str, value: &'static str| (key.into(), Some(value.into()));
+    let get = |key: &[u8], view| memtable.get(Probe::new(key), view)?.value;
+    memtable.add(1, [set("a", "old")]);
+    memtable.finish(|| None);
+    memtable.add(2, [set("a", "between"), set("b", "new"), set("a", "new")]);
+    for view in [2, SeqNo::MAX] {
+        assert_eq!(
+            [get(b"a", view), get(b"b", view)],
+            [Some("old".into()), None]
+        );
+    }
+    memtable.finish(|| Some(2));
+    assert_eq!([get(b"a", 2), get(b"b", 2)], [Some("old".into()), None]);
+    assert_eq!(get(b"a", 3), Some("new".into()));
+    assert_eq!(memtable.bytes(), 2 * (4 + ENTRY_BYTES));
+}
+
+/// Writes go on between its chunks, and its view has ended.
+#[test]
+fn a_scan_keeps_its_state_in_both_directions() {
     let dir = tempfile::tempdir().unwrap();
-    open(&dir).write_table(put("key", "value"));
-    assert_eq!(open(&dir).get(b"key").unwrap(), Some("value".into()));
+    let store = open(&dir);
+    let key = |number: u16| Bytes::copy_from_slice(&number.to_be_bytes());
+    for is_backward in [false, true] {
+        let (mut before, mut after) = (Batch::new(), Batch::new());
+        for number in 0..600 {
+            if number % 200 < 100 {
+                before.put(key(number), "old");
+            } else if is_backward {
+                before.delete(key(number));
+            }
+            after.put(key(number), "new");
+        }
+        let mut expected: Vec<_> = before.keys(&everything()).cloned().collect();
+        store.write(before).unwrap();
+        let scan = if is_backward {
+            expected.reverse();
+            store.view().scan_back(&everything())
+        } else {
+            store.view().scan(&everything())
+        };
+        let mut found = Vec::new();
+        for (key, value) in scan.map(Result::unwrap) {
+            if found.len() % 100 == 0 {
+                store.write(after.clone()).unwrap();
+            }
+            assert_eq!(value, "old");
+            found.push(key);
+        }
+        assert_eq!(found, expected);
+    }
 }
 
 /// Batches of all sizes change few keys, while some views stay open for a while.
@@ -92,7 +142,7 @@ fn gets_and_scans_return_what_their_views_have() {
 
 /// Each batch sets a counter, and one of many other keys to the same number.
 #[test]
-fn readers_miss_nothing_while_operations_move() {
+fn readers_miss_nothing_beside_a_writer() {
     let dir = tempfile::tempdir().unwrap();
     let (store, is_done) = (open(&dir), AtomicBool::new(false));
     let number = |value: Option<Bytes>| value.map(|it| u16::from_be_bytes([it[0], it[1]]));
@@ -124,15 +174,20 @@ fn readers_miss_nothing_while_operations_move() {
 
 #[cfg(feature = "mutants")]
 #[test]
-fn lost_operations_are_noticed() {
+fn lost_revisions_are_noticed() {
     use mutants::Mutant;
-    let reads = gets_and_scans_return_what_their_views_have;
     let cases: [(Mutant, fn()); 3] = [
-        (Mutant("ViewLosesReplaced"), reads),
-        (Mutant("ScanMissesPending"), reads),
         (
-            Mutant("FlushMissesPending"),
-            a_flush_takes_the_pending_operations_of_its_journal,
+            Mutant("ViewLosesReplaced"),
+            gets_and_scans_return_what_their_views_have,
+        ),
+        (
+            Mutant("ScanLosesReplaced"),
+            a_scan_keeps_its_state_in_both_directions,
+        ),
+        (
+            Mutant("UnfinishedWriteHidesReplaced"),
+            no_reader_sees_a_part_of_a_batch,
         ),
     ];
     for (mutant, test) in cases {
