@@ -19,10 +19,11 @@
 //!
 //! A round may end between two entries of a job. An entry is atomic, so a large one is never cut.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 
 use model::{Read, ShardId};
 use raft::Entry;
+use rustc_hash::FxHashMap;
 use shard::CommandBatch;
 
 use crate::worker::ApplyJob;
@@ -41,7 +42,7 @@ pub(super) type Round = Vec<VecDeque<ApplyJob>>;
 #[derive(Default)]
 pub(super) struct Backlog {
     /// The queue of each shard that has jobs. No queue is empty.
-    queues: HashMap<ShardId, Queue>,
+    queues: FxHashMap<ShardId, Queue>,
     /// The shards that have a queue. The first has waited longest for its turn.
     order: VecDeque<ShardId>,
     /// The weight of all queues.

@@ -1,6 +1,7 @@
 //! Gathers entries of all groups that wait to be applied.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry::{Occupied, Vacant};
 
 use model::{NodeId, ShardId};
 use raft::{Entry, Index};
@@ -17,7 +18,6 @@ pub(super) struct Gathered {
 }
 
 /// The entries that one group must apply.
-#[derive(Default)]
 pub(super) struct OfGroup {
     /// Contiguous, in order.
     pub(super) entries: Vec<Entry>,
@@ -55,10 +55,21 @@ impl Gathered {
         replies: Replies,
         leader: Option<NodeId>,
     ) {
-        let group = self.groups.entry(shard).or_default();
-        group.entries.extend(entries);
-        group.replies.extend(replies);
-        group.leader = leader;
+        match self.groups.entry(shard) {
+            Vacant(place) => {
+                place.insert(OfGroup {
+                    entries,
+                    replies,
+                    leader,
+                });
+            }
+            Occupied(place) => {
+                let group = place.into_mut();
+                group.entries.extend(entries);
+                group.replies.extend(replies);
+                group.leader = leader;
+            }
+        }
     }
 
     /// Whether a group has gathered entries.
