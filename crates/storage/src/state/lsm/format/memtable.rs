@@ -63,7 +63,8 @@ struct Maps {
     value_bytes: usize,
     /// The batch that is being written. No reader sees it yet.
     unfinished: Option<SeqNo>,
-    /// The revisions that this batch has replaced.
+    /// The revisions that the last batch has replaced, until they are kept or freed. Each is newer
+    /// than all of its key in `kept`.
     replacing: BTreeMap<Place, Revision>,
     /// Replaced revisions that a reader needed when their batch finished.
     kept: BTreeMap<Place, Revision>,
@@ -94,6 +95,19 @@ impl Maps {
                 self.value_bytes -= old.value_bytes();
                 let (key, seqno) = (place.key().clone(), old.seqno);
                 self.replacing.insert(Place { key, seqno }, old);
+            }
+        }
+    }
+
+    /// Takes a slice out of `replacing`. Keeps the revisions that readers up to this view may see, and
+    /// frees the others.
+    fn settle_slice(&mut self, newest_reader: Option<SeqNo>) {
+        for _ in 0..SLICE_KEYS {
+            let Some((place, revision)) = self.replacing.pop_first() else {
+                return;
+            };
+            if newest_reader.is_some_and(|view| place.seqno < view) {
+                self.kept.insert(place, revision);
             }
         }
     }
@@ -170,13 +184,13 @@ impl Memtable {
         // A cursor begins while its view is open. So in this order, one of the two is noticed.
         let newest_cursor = self.cursors.lock().newest_view;
         let newest_reader = newest_view.max(newest_cursor.filter(|_| !mutant!(ScanLosesReplaced)));
-        let mut replaced = std::mem::take(&mut maps.replacing);
-        if let Some(reader) = newest_reader {
-            let needed = replaced.extract_if(.., |place, _| place.seqno < reader);
-            maps.kept.extend(needed);
+        maps.settle_slice(newest_reader);
+        while !maps.replacing.is_empty() {
+            // Readers may come in between. Later ones see the batch, so they need nothing more.
+            drop(maps);
+            maps = self.maps.write();
+            maps.settle_slice(newest_reader);
         }
-        // Freeing the others needs no lock.
-        drop(maps);
     }
 
     /// The newest revision below `view`, which must be open or else `SeqNo::MAX`.

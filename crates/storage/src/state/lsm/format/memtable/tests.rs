@@ -64,6 +64,33 @@ fn no_reader_sees_a_part_of_a_batch() {
     assert_eq!(memtable.bytes(), 2 * (4 + ENTRY_BYTES));
 }
 
+#[test]
+fn views_keep_their_revisions_between_the_slices_of_a_large_batch() {
+    let memtable = Arc::new(Memtable::default());
+    let count = 3 * SLICE_KEYS;
+    let write = |seqno: SeqNo| {
+        let keys = (0..count).map(|it| Bytes::from(it.to_string()));
+        memtable.add(seqno, keys.map(|key| (key, None)));
+    };
+    let check = |view: SeqNo| {
+        let seen = Cursor::open(&memtable, .., view, false);
+        let seqnos: Vec<_> = seen.map(|it| it.seqno).collect();
+        assert_eq!(seqnos, vec![view - 1; count]);
+    };
+    write(1);
+    memtable.finish(|| None);
+    write(2);
+    memtable.finish(|| Some(2));
+    write(3);
+    memtable.maps.write().unfinished = None;
+    memtable.maps.write().settle_slice(Some(3));
+    assert_eq!(memtable.maps.read().replacing.len(), count - SLICE_KEYS);
+    (2..=4).for_each(check);
+    memtable.finish(|| Some(3));
+    assert!(memtable.maps.read().replacing.is_empty());
+    (2..=4).for_each(check);
+}
+
 /// Writes go on between its chunks, and its view has ended.
 #[test]
 fn a_scan_keeps_its_state_in_both_directions() {
