@@ -54,9 +54,9 @@ const SAMPLE_EVERY: u64 = 16;
 /// The writer keeps at most this many samples.
 const MOST_SAMPLES: usize = 1024;
 
-/// What an operation takes in a memtable besides its key and value: its share of a node, which is
-/// two thirds full, and the counters of its two buffers.
-pub(super) const OPERATION_BYTES: u64 = 224;
+/// What an operation takes in a memtable besides its key and value: its share of a node, and the
+/// counters of its two buffers. Ascending keys leave a node with 6 of its 11 entries.
+pub(super) const OPERATION_BYTES: u64 = 256;
 /// The journal is synced in parts of this size, so that the log never waits for a long sync.
 pub(super) const SYNC_BYTES: u64 = 1 << 20;
 
