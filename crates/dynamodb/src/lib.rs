@@ -56,7 +56,6 @@ pub mod error;
 pub mod expiry;
 mod expression;
 pub mod index;
-mod insert;
 pub mod item_file;
 pub mod job;
 pub mod json;

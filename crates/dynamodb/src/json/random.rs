@@ -182,7 +182,7 @@ impl Random<'_> {
 
     fn request(&mut self) -> (OperationName, String) {
         let count = 1 + self.below(2);
-        match self.below(4) {
+        match self.below(5) {
             0 | 1 => (OperationName::PutItem, self.put()),
             2 => {
                 let puts = self.joined(count, |it| it.action("PutRequest"));
@@ -190,6 +190,11 @@ impl Random<'_> {
                 let table = self.member(table, format!("[{puts}]"));
                 let tables = self.member("RequestItems", format!("{{{table}}}"));
                 (OperationName::BatchWriteItem, format!("{{{tables}}}"))
+            }
+            3 => {
+                let inserts = self.joined(count, |it| it.action("InsertItem"));
+                let entries = self.member("Entries", format!("[{inserts}]"));
+                (OperationName::BatchReplaceItem, format!("{{{entries}}}"))
             }
             _ => {
                 let puts = self.joined(count, |it| it.action("Put"));

@@ -45,15 +45,15 @@ pub(crate) enum Place {
 impl Place {
     /// The place of a member of the object that is here.
     fn of_member(self, name: &str) -> Self {
-        use OperationName::{BatchWriteItem, PutItem, TransactWriteItems};
+        use OperationName::{BatchReplaceItem, BatchWriteItem, PutItem, TransactWriteItems};
         match (self, name) {
             (Self::Request(Some(PutItem)) | Self::Put, "Item") => Self::Item,
             (Self::Request(Some(BatchWriteItem)), "RequestItems") => Self::Tables,
-            (Self::Request(Some(TransactWriteItems)), "TransactItems") | (Self::Tables, _) => {
-                Self::Actions
-            }
+            (Self::Request(Some(TransactWriteItems)), "TransactItems")
+            | (Self::Request(Some(BatchReplaceItem)), "Entries")
+            | (Self::Tables, _) => Self::Actions,
             (Self::Request(_), SEARCH_VECTOR) => Self::Vector,
-            (Self::Action, "Put" | "PutRequest") => Self::Put,
+            (Self::Action, "InsertItem" | "Put" | "PutRequest") => Self::Put,
             _ => Self::Other,
         }
     }

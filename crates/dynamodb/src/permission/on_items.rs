@@ -14,7 +14,6 @@ use crate::OperationName;
 use crate::access::Right;
 use crate::batch::{BatchGetItem, BatchWriteItem};
 use crate::capacity::Detail;
-use crate::insert::BatchInsertItem;
 use crate::page::ReadPage;
 use crate::partiql::{Statement, Verb};
 use crate::read::GetItem;
@@ -128,12 +127,12 @@ pub(super) fn batch_write(batch: &BatchWriteItem<'_>) -> Vec<Need> {
     needs.map(|(table, items)| writes(table, items)).collect()
 }
 
-/// The comparison tells the caller about whole items, so it is a read.
-pub(super) fn batch_insert(batch: &BatchInsertItem) -> Vec<Need> {
-    let facts = read(Keys::Items(batch.items.clone()), None);
+/// The comparison tells the caller about the whole item, so it is a read.
+pub(super) fn insert(put: &WriteItem) -> Vec<Need> {
+    let facts = read(Keys::Items(vec![put.item.clone()]), None);
     vec![
-        writes(&batch.table, batch.items.clone()),
-        Need::of_items("dynamodb:BatchGetItem", batch.table.clone(), facts),
+        writes(&put.table, vec![put.item.clone()]),
+        Need::of_items("dynamodb:BatchGetItem", put.table.clone(), facts),
     ]
 }
 

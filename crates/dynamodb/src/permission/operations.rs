@@ -3,7 +3,6 @@
 use super::{Need, Resource, Subject, on_items};
 use crate::access::Right;
 use crate::backup::BackupArn;
-use crate::insert::BatchInsertItem;
 use crate::job::Kind;
 use crate::replace::ReplaceItem;
 use crate::request::{OnBackups, OnItems, OnTables, Request};
@@ -45,10 +44,7 @@ impl ReplaceItem {
     /// What it needs, alone or as an entry of a batch.
     pub fn needs(&self) -> Vec<Need> {
         let needs = if self.is_insert() {
-            on_items::batch_insert(&BatchInsertItem {
-                table: self.table().clone(),
-                items: vec![self.write.item.clone()],
-            })
+            on_items::insert(&self.write)
         } else if self.is_patch() {
             vec![on_items::write(&self.write)]
         } else {
