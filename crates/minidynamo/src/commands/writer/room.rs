@@ -13,10 +13,9 @@ use super::reread::BATCH_LINES;
 /// While the routers take batches. So each shard gets several items at once.
 const MAX_CALLS_IN_BATCHES: usize = 16 * MAX_ENTRIES;
 const MAX_SINGLE_CALLS: usize = 128;
-/// For a statement that reads what it sets. A kill can leave this many lines uncertain.
-const MAX_CALLS_AT_MOST_ONCE: usize = 32;
-/// A kill can leave this many inserts as conflicts.
-const MAX_INSERTS: usize = 128;
+/// The writes whose outcome no later look at their items can tell: inserts, and those of a statement
+/// that reads what it sets. A kill can leave this many lines uncertain.
+const MAX_UNCERTAIN: usize = 128;
 /// The finished lines whose items are being read. The items may have grown to any size.
 const MAX_READS: usize = 2 * BATCH_LINES;
 /// No call starts while the running ones have this much JSON.
@@ -58,12 +57,12 @@ impl Room {
 
     fn is_full(&self) -> bool {
         let max_calls = match self.caution {
-            Caution::AtMostOnce => MAX_CALLS_AT_MOST_ONCE,
+            Caution::AtMostOnce => MAX_UNCERTAIN,
             _ if self.has_batches => MAX_CALLS_IN_BATCHES,
             _ => MAX_SINGLE_CALLS,
         };
         self.calls >= max_calls
-            || self.inserts >= MAX_INSERTS
+            || self.inserts >= MAX_UNCERTAIN
             || self.reads >= MAX_READS
             || self.bytes >= MAX_BYTES
     }
