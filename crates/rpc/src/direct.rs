@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use api::internal::OperationBatch;
 use environment::Memory;
-use model::Operation;
+use model::{Operation, Response};
 use tokio::time::Instant;
 
 use crate::local::{Caller, LocalNode, LocalStream};
@@ -60,11 +60,11 @@ impl Direct {
             direct: self,
             now,
             attempts: Few::with_capacity(operations.len()),
-            has_answer: false,
+            is_alive: false,
         };
         self.stream
             .take(envelope, operations, timeout_millis, &mut submitted);
-        if submitted.has_answer {
+        if submitted.is_alive {
             self.multiplexer.note_sign_of_life();
         }
         submitted.attempts
@@ -99,15 +99,16 @@ struct Submitted<'a> {
     direct: &'a Direct,
     now: Instant,
     attempts: Few<Attempt>,
-    /// The node has answered an operation during the call.
-    has_answer: bool,
+    /// The node has given a sign of life during the call.
+    is_alive: bool,
 }
 
 impl Caller for Submitted<'_> {
     fn answer(&mut self, answer: Answer) {
+        // A node vouches even while its disk or its workers hang.
+        self.is_alive |= !matches!(answer.result, Ok(Response::Voucher(_)));
         let outcome = outcome(self.direct.memory.as_ref(), answer);
         self.attempts.push(Attempt::Ended(outcome));
-        self.has_answer = true;
     }
 
     fn wait(&mut self, operation: &Operation) -> Option<u64> {

@@ -1,11 +1,11 @@
-//! Tests with a node that answers eventual gets at once, and lets all other operations wait.
+//! Tests with a node that answers eventual gets and vouches at once, and lets all other operations wait.
 
 use std::time::Duration;
 
 use api::internal::PeerFrame;
 use futures::StreamExt as _;
 use locks::Mutex;
-use model::{Consistency, Key, Read, Response, ShardId};
+use model::{Consistency, Key, NodeId, Read, ShardId, Voucher};
 
 use super::*;
 use crate::local::Answers;
@@ -37,6 +37,14 @@ impl LocalStream for Node {
         for operation in operations {
             if *operation == get(Consistency::Eventual) {
                 caller.answer(absent());
+            } else if *operation == Operation::Read(Read::Voucher) {
+                let voucher = Voucher {
+                    replica: 1,
+                    term: 1,
+                    node: NodeId(1),
+                    incarnation: 1,
+                };
+                caller.answer(Answer::new(Ok(Response::Voucher(voucher))));
             } else if let Some(correlation) = caller.wait(operation) {
                 self.0.lock().waiting.push(correlation);
             }
@@ -103,11 +111,15 @@ async fn only_operations_that_wait_count_against_the_bounds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_answers_from_memory_is_not_silent() {
+async fn a_node_that_answers_from_memory_is_not_silent_unless_it_only_vouches() {
     let direct = open(&Node::default());
     let is_suspect = || direct.multiplexer.is_suspect(Instant::now(), SECOND);
     let _waiting = submit(&direct, Consistency::Strong, SECOND);
     tokio::time::advance(SECOND).await;
+    let envelope = Envelope::to(ShardId::new(1, 0));
+    let question = [Operation::Read(Read::Voucher)];
+    let attempts = direct.submit(envelope, &question, Instant::now() + SECOND);
+    assert!(matches!(attempts[0], Attempt::Ended(Outcome::Answer(_))));
     assert!(is_suspect());
     at_once(&direct, Consistency::Eventual, SECOND);
     assert!(!is_suspect());
