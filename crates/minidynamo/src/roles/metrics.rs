@@ -614,6 +614,13 @@ fn add_node(text: &mut Exposition, metrics: &datanode::Metrics) {
             count,
         );
     }
+    add_disk(text, metrics);
+    if let Some(replicas) = &metrics.replicas {
+        add_replicas(text, replicas);
+    }
+}
+
+fn add_disk(text: &mut Exposition, metrics: &datanode::Metrics) {
     if let Some(space) = metrics.disk {
         text.gauge(
             "minidynamo_disk_free_bytes",
@@ -640,9 +647,6 @@ fn add_node(text: &mut Exposition, metrics: &datanode::Metrics) {
     }
     if let Some(disk_use) = &metrics.disk_use {
         disk_use::add(text, disk_use);
-    }
-    if let Some(replicas) = &metrics.replicas {
-        add_replicas(text, replicas);
     }
 }
 
