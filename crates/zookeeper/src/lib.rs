@@ -20,7 +20,7 @@
 //!
 //! | | reconnected in time | not reconnected within the request timeout |
 //! |---|---|---|
-//! | read, `watch` | is sent again | `Unavailable` |
+//! | read, `sync`, `watch` | is sent again | `Unavailable` |
 //! | write, not sent yet | is sent | `Unavailable` |
 //! | write, sent or in the client's queue | `ConnectionLoss`, or its answer | `ConnectionLoss` |
 
@@ -69,7 +69,7 @@ mod tls;
 mod traffic;
 mod watching;
 
-/// The pause between two attempts of a read if the connection breaks at once.
+/// The pause between two attempts of a read or a barrier if the connection breaks at once.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// A session with a ZooKeeper ensemble. It ends when it is closed or dropped.
@@ -211,6 +211,22 @@ impl Inner {
         let answer = answer.unwrap_or(Err(Error::ConnectionLoss));
         answer.inspect_err(|error| self.options.traffic.note_refusal(error))
     }
+
+    /// A barrier changes nothing, so it is sent again after a connection loss, like a read. The
+    /// caller limits the time.
+    async fn pass_barrier(&self) -> Result<(), Error> {
+        let check = [MultiOp::check(path::ROOT, ANY_VERSION)];
+        loop {
+            let cross = || async {
+                self.options.traffic.barrier();
+                self.write(&check).await.map(drop)
+            };
+            match self.barrier.pass(cross).await {
+                Err(Error::ConnectionLoss) => sleep(RETRY_PAUSE).await,
+                result => return result,
+            }
+        }
+    }
 }
 
 #[async_trait]
@@ -255,16 +271,8 @@ impl Coordination for ZooKeeper {
 
     async fn sync(&self, path: &Path) -> Result<(), Error> {
         path::validate(path)?;
-        let check = [MultiOp::check(path::ROOT, ANY_VERSION)];
-        let pass = || async {
-            self.inner.options.traffic.barrier();
-            self.inner.write(&check).await.map(drop)
-        };
-        match timeout_at(self.inner.deadline(), self.inner.barrier.pass(pass)).await {
-            // The barrier changes nothing, so its outcome is never unknown.
-            Err(_) | Ok(Err(Error::ConnectionLoss)) => Err(self.inner.unavailable()),
-            Ok(result) => result,
-        }
+        let passed = timeout_at(self.inner.deadline(), self.inner.pass_barrier()).await;
+        passed.unwrap_or_else(|_| Err(self.inner.unavailable()))
     }
 
     async fn check_writes(&self) -> Result<(), Error> {

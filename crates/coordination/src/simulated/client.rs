@@ -205,11 +205,8 @@ impl Coordination for Session {
 
     async fn sync(&self, path: &Path) -> Result<(), Error> {
         path::validate(path)?;
-        match self.write(Request::Sync).await {
-            // A sync changes nothing, so its outcome is never unknown.
-            Err(Error::ConnectionLoss) => Err(self.unavailable()),
-            result => result.map(drop),
-        }
+        // A sync changes nothing, so it is repeated like a read.
+        self.read(|| (Request::Sync, ())).await.map(drop)
     }
 
     fn session(&self) -> watch::Receiver<SessionState> {

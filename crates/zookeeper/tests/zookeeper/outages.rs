@@ -134,6 +134,27 @@ async fn a_paused_zookeeper_makes_a_write_in_flight_unknown() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_sync_whose_connection_falls_silent_is_sent_again() {
+    if zookeeper::testing::is_missing() {
+        return;
+    }
+    let server = ZooKeeperServer::start().await;
+    let proxy = Proxy::to(server.port()).await;
+    let mut options = options(proxy.hosts());
+    options.request_timeout = DEADLINE;
+    let session = ZooKeeper::connect(options).await.unwrap();
+    let mut state = session.session();
+    proxy.hold_answers();
+    let end_silence = async {
+        let disconnected = state.wait_for(|state| *state == SessionState::Disconnected);
+        assert!(timeout(DEADLINE, disconnected).await.unwrap().is_ok());
+        proxy.restore();
+    };
+    let (synced, ()) = tokio::join!(session.sync("/"), end_silence);
+    assert_eq!(synced, Ok(()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_zookeeper_that_comes_back_empty_ends_the_session() {
     if zookeeper::testing::is_missing() {
         return;
