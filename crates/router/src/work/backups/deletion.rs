@@ -57,15 +57,20 @@ pub(crate) async fn prepare(
             )));
         }
     }
-    if let Some(archive) = backups.continuous()
-        && let Err(error) = continuous::flush(admin, table, archive.id, deadline).await
-    {
-        return Err(refusal(format!(
+    let Some(archive) = backups.continuous() else {
+        return Ok(());
+    };
+    match continuous::flush(admin, table, archive.id, deadline).await {
+        Ok(_) => Ok(()),
+        // The history is sound, and clients retry this error on another router.
+        Err(Error::Database(error)) if error.reason == Reason::CoordinationUnavailable => {
+            Err(error)
+        }
+        Err(error) => Err(refusal(format!(
             "table {name} is not deleted, because its latest writes could not be restored ({error}): try again, \
              or turn point-in-time restore off with UpdateContinuousBackups"
-        )));
+        ))),
     }
-    Ok(())
 }
 
 /// A backup begins without its `archive.json`, and the store may be away. Then its id decides.

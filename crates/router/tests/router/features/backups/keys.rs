@@ -321,3 +321,31 @@ async fn the_pages_of_the_list_of_keys_count_each_file_once() {
         ]
     );
 }
+
+/// A round confirms its key with ZooKeeper after it has closed the shards.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deletion_that_loses_zookeeper_in_its_round_does_not_blame_the_history() {
+    let site = Site::start("a").await;
+    site.until_key('a').await;
+    site.begin_history().await;
+    let relay = &site.things.cluster.relay;
+    let rounds = Arc::new(locks::Mutex::new(BTreeSet::new()));
+    let seen = Arc::clone(&rounds);
+    relay.rule(move |_, operation| {
+        let Some(time) = closing_time(operation) else {
+            return Fate::Pass;
+        };
+        seen.lock().insert(time);
+        Fate::Hold
+    });
+    eventually("the archiver waits", async || !rounds.lock().is_empty()).await;
+    let cut = async {
+        eventually("the deletion waits too", async || rounds.lock().len() > 1).await;
+        site.way.cut();
+        relay.pass_all();
+    };
+    let (deleted, ()) = tokio::join!(site.things.attempt("DeleteTable", json!({})), cut);
+    let error = deleted.unwrap_err();
+    assert!(error.contains("ZooKeeper can't be reached"), "{error}");
+    assert!(!error.contains("point-in-time"), "{error}");
+}
