@@ -19,7 +19,7 @@
 //! | `stored TABLE` | waits until the backup store has the table with all its writes |
 //! | `catalogue TEXT` | waits until a catalogue in the store has this text |
 //! | `call OPERATION JSON` | sends a request of DynamoDB's protocol |
-//! | `ok COMMAND`, `refused COMMAND` | runs `minidynamo COMMAND`, which must succeed or fail |
+//! | `ok COMMAND`, `refused COMMAND` | runs `minidynamo COMMAND`, which must succeed or fail. It is repeated only if it could not reach ZooKeeper |
 //! | `until ok COMMAND`, `until refused COMMAND` | repeats it until it ends like that, with the expected output |
 //! | `begin COMMAND`, `interrupt` | starts a command, and kills it |
 //!
@@ -44,6 +44,9 @@ use crate::support::{Cli, Http, Kv, Process, binary, crate_folder, eventually};
 pub(super) const WITHIN: Duration = Duration::from_mins(3);
 /// The pause between two runs of a command, each of which starts a process.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
+/// A server says this after a member was silent for 0.8 s, as on a busy machine, until it has
+/// reconnected.
+const NO_ZOOKEEPER: &str = "ZooKeeper can't be reached";
 
 struct Step {
     /// The file and the line's number.
@@ -171,10 +174,7 @@ impl Day {
     /// Returns the step's output.
     async fn step(&mut self, words: &[&str], expected: &[String]) -> String {
         match words {
-            ["ok" | "refused", ..] => self
-                .run(words, expected)
-                .await
-                .unwrap_or_else(|it| panic!("{it}")),
+            ["ok" | "refused", ..] => self.once(words, expected).await,
             ["until", rest @ ..] => self.until(rest, expected).await,
             ["call", operation, request] => {
                 let http = Http::of(&self.machine().server);
@@ -236,7 +236,7 @@ impl Day {
                 items::assert_has(&self.cli(), table, &wanted.collect()).await;
             }
             ["triggers", count] => {
-                let listed = self.cli().ok(&["trigger", "list"]).await;
+                let listed = self.once(&["ok", "trigger", "list"], &[]).await;
                 assert_eq!(
                     listed.matches("ship").count().to_string(),
                     count,
@@ -276,6 +276,19 @@ impl Day {
         }
         check_output(&text, expected)?;
         Ok(text)
+    }
+
+    /// The first run that reaches ZooKeeper must end as expected.
+    async fn once(&self, words: &[&str], expected: &[String]) -> String {
+        eventually(&words.join(" "), WITHIN, || async {
+            let result = self.run(words, expected).await;
+            if let Err(failure) = &result {
+                assert!(failure.contains(NO_ZOOKEEPER), "{failure}");
+                tokio::time::sleep(RETRY_AFTER).await;
+            }
+            result
+        })
+        .await
     }
 
     async fn until(&self, words: &[&str], expected: &[String]) -> String {
