@@ -8,6 +8,8 @@ from .jobs import Result
 
 # Shorter tests run in any order.
 LONG_SECONDS = 10
+# The summary shows parts of this length from the output of a failed test.
+PART_CHARACTERS = 1500
 
 
 def known_times() -> dict[str, int]:
@@ -69,6 +71,17 @@ def show_unprovided(unprovided: dict[str, str]) -> None:
         print(f"This machine can't run {len(unprovided)} tests. As root on Debian, the script installs what they need.")
 
 
+def excerpt(output: str) -> str:
+    """The start and the end of a long output. The logs of a test's servers follow its panic, so that is kept too."""
+    if len(output) < 2 * PART_CHARACTERS:
+        return output
+    parts = [output[:PART_CHARACTERS], output[-PART_CHARACTERS:]]
+    if panic := re.search(r"^thread .* panicked at ", output, re.M):
+        start = max(panic.start() - PART_CHARACTERS // 3, 0)
+        parts.append(f"Around the first panic:\n{output[start : start + PART_CHARACTERS]}")
+    return "\n…\n".join(parts)
+
+
 def summarise(results: list[Result], allows_skips: bool) -> list[str]:
     """Prints which tests did not run, and why tests failed. Returns the failures."""
     skipped = sorted(it for result in results for it in skipped_in(result))
@@ -81,7 +94,7 @@ def summarise(results: list[Result], allows_skips: bool) -> list[str]:
     for name, it in {it.name: it for it in failed}.items():
         share = f" failed in {failures[name]} of {runs[name]} runs" if runs[name] > 1 else ""
         print(f"==== {name}{share}")
-        print(it.output if len(it.output) < 3000 else f"{it.output[:1500]}\n…\n{it.output[-1500:]}")
+        print(excerpt(it.output))
     passed = sum(is_test(it) and it.has_passed and not skipped_in(it) for it in results)
     print(f"{passed} passed, {len(failed)} failed, {len(skipped)} skipped", flush=True)
     listed = re.findall(r"^([^#\s]\S*): \S", (Path(__file__).parents[1] / "skipped-tests").read_text(), re.M)

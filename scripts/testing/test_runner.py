@@ -50,6 +50,15 @@ def test_repeats_run_side_by_side_and_one_failure_counts(
     assert "failed in 1 of 2 runs" in capsys.readouterr().out
 
 
+def test_the_summary_has_a_panic_from_the_middle_of_a_long_output(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    failing = "seq 1000; echo step; echo thread only panicked at here; echo why; seq 1000; exit 1"
+    assert run_tests(tmp_path, monkeypatch, failing, "only")
+    summary = capsys.readouterr().out.rpartition("==== ")[2]
+    assert "step\nthread only panicked at here\nwhy\n" in summary
+
+
 def test_each_repeat_that_hangs_is_ended(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
