@@ -9,7 +9,7 @@
 use model::TableName;
 use serde::{Deserialize, Serialize};
 
-use super::{Issuing, Outcome, ReplaceItem, paths};
+use super::{Outcome, ReplaceItem, paths};
 use crate::json::Json;
 use crate::{Error, member, table_name};
 
@@ -63,9 +63,6 @@ pub struct Refusal {
 pub struct Response {
     /// One for each entry, in the order of the request.
     pub results: Vec<EntryResult>,
-    /// For the identities of the entries.
-    #[serde(flatten)]
-    pub issuing: Issuing,
 }
 
 impl BatchReplaceItem {
@@ -92,8 +89,8 @@ impl BatchReplaceItem {
     }
 
     /// The body of the response.
-    pub fn response(results: Vec<EntryResult>, issuing: Issuing) -> Vec<u8> {
-        crate::body::to_json(&Response { results, issuing })
+    pub fn response(results: Vec<EntryResult>) -> Vec<u8> {
+        crate::body::to_json(&Response { results })
     }
 }
 

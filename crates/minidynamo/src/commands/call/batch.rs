@@ -289,7 +289,7 @@ mod tests {
     #[test]
     fn each_result_ends_its_entry_and_an_unreadable_response_promises_nothing() {
         let ends = |entries, results: Value| {
-            let response = json!({ "Results": results, "NowMillis": 1, "Scope": 0 });
+            let response = json!({ "Results": results });
             let batch = packed(&vec![1; entries]).remove(0).batch;
             batch.ends(response.to_string().as_bytes())
         };

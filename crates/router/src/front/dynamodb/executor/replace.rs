@@ -95,7 +95,7 @@ impl Executor<'_> {
             let position = task.position;
             fates[position] = task.into_fate();
         }
-        Ok(BatchReplaceItem::response(results(&fates)?, self.issuing()))
+        Ok(BatchReplaceItem::response(results(&fates)?))
     }
 
     fn issuing(self) -> Issuing {
