@@ -27,6 +27,9 @@ struct Task<'r> {
     request: &'r ReplaceItem,
     /// The request's write, until a read has decided on another one.
     write: Write,
+    /// The item from which that write was built. It holds its share of the requests' memory, which
+    /// so covers the write.
+    source: Option<VersionedValue>,
     step: Step,
 }
 
@@ -162,7 +165,7 @@ impl Executor<'_> {
         let compare = || {
             for (task, found) in reading.into_iter().zip(results) {
                 let found = found.map_err(Failure::from);
-                let next = found.and_then(|it| task.after_read(it.as_ref(), &table.value.features));
+                let next = found.and_then(|it| task.after_read(it, &table.value.features));
                 task.step = next.unwrap_or_else(Step::failed);
             }
         };
@@ -199,6 +202,7 @@ impl<'r> Task<'r> {
             position,
             request,
             write,
+            source: None,
             step,
         })
     }
@@ -216,13 +220,13 @@ impl<'r> Task<'r> {
 
     fn after_read(
         &mut self,
-        found: Option<&VersionedValue>,
+        found: Option<VersionedValue>,
         features: &Features,
     ) -> Result<Step, Failure> {
         let request = self.request;
         let has_written = matches!(self.step, Step::Explain);
         let may_be_applied = request.is_repeated && !request.is_dry_run && !has_written;
-        Ok(match self.judge(found, features)? {
+        Ok(match self.judge(found.as_ref(), features)? {
             Verdict::Leave(outcome) if may_be_applied => {
                 self.write.action = Action::Delete;
                 self.write.condition = NEVER;
@@ -236,6 +240,7 @@ impl<'r> Task<'r> {
             }
             Verdict::Replace(write) => {
                 self.write = write;
+                self.source = found;
                 if mutant!(ReplaceWithoutCondition) {
                     self.write.condition = Condition::Always;
                 }
