@@ -38,8 +38,6 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(20);
 const MAX_LINES_IN_ROUND: usize = 1024;
 /// If the cluster refuses so many lines, the writer goes by this computer's clock.
 const MAX_PROBES: usize = 100;
-/// After Ctrl-C or an error, the running calls get this long to learn their outcomes.
-const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(in crate::commands) struct Writer<'a> {
     pub(super) context: &'a Context,
@@ -68,8 +66,7 @@ impl<'a> Writer<'a> {
         options: &'a Options,
         journal: &'a Journal,
     ) -> Self {
-        let timeout = context.data_timeout.min(SEND_TIMEOUT);
-        let client = context.client.with_timeout(timeout);
+        let client = context.client.with_timeout(send_timeout(context));
         Self {
             context,
             verb,
@@ -206,10 +203,11 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Returns the failure, and the time by which the running calls must end.
+    /// Returns the failure, and the time by which the running calls must end. A batch is answered only
+    /// when its slowest shard has answered or run out of time.
     fn stop(&self, failure: Failure) -> (Failure, Instant) {
         self.is_stopping.set(true);
-        (failure, Instant::now() + STOP_TIMEOUT)
+        (failure, Instant::now() + send_timeout(self.context))
     }
 
     /// Reads lines while there is room, and notes their writes as begun.
@@ -316,4 +314,8 @@ impl<'a> Writer<'a> {
     pub(super) fn now_millis(&self) -> u64 {
         moment::now().saturating_add_signed(self.clock_offset)
     }
+}
+
+fn send_timeout(context: &Context) -> Duration {
+    context.data_timeout.min(SEND_TIMEOUT)
 }
