@@ -244,6 +244,7 @@ impl Writer<'_> {
             let failure = match ended {
                 Ok(outcome) => {
                     call.is_in_doubt = false;
+                    self.served_at.set(Instant::now());
                     return Ok(Some(self.end_of(outcome)));
                 }
                 Err(failure) => failure,
@@ -253,8 +254,9 @@ impl Writer<'_> {
             let is_unknown = failure.is(Reason::OutcomeUnknown);
             call.is_in_doubt = !is_spent && (was_in_doubt || is_unknown);
 
+            let since = first_failure.get_or_insert_with(Instant::now);
+            let waited = time_waited(since, &failure, self.served_at.get());
             // The next request differs: it has a new identity, or says that it repeats this one.
-            let waited = first_failure.get_or_insert_with(Instant::now).elapsed();
             if !(is_spent || may_pass(&failure)) || waited >= self.context.admin_timeout {
                 return Err(failure.without_codes());
             }
@@ -290,6 +292,32 @@ impl Writer<'_> {
     }
 }
 
+/// Lines compete for what a limit allows. So the wait of a throttled one begins anew whenever another
+/// one is served.
+fn time_waited(since: &mut Instant, failure: &Failure, served_at: Instant) -> Duration {
+    if failure.is(Reason::Overloaded) {
+        *since = served_at.max(*since);
+    }
+    since.elapsed()
+}
+
 pub(super) fn is_of_one_item(failure: &Failure) -> bool {
     OF_ONE_ITEM.map(Reason::as_str).contains(&failure.reason)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_throttled_line_waits_as_long_as_others_are_served() {
+        for (reason, seconds) in [(Reason::Overloaded, 1), (Reason::NoQuorum, 61)] {
+            let mut since = Instant::now();
+            sleep(Duration::from_mins(1)).await;
+            let served_at = Instant::now();
+            sleep(Duration::from_secs(1)).await;
+            let waited = time_waited(&mut since, &Failure::of(reason, "why"), served_at);
+            assert_eq!(waited.as_secs(), seconds);
+        }
+    }
 }

@@ -56,6 +56,8 @@ pub(in crate::commands) struct Writer<'a> {
     scope: Option<u32>,
     /// No call starts, and none is sent again unless its outcome is unknown.
     pub(super) is_stopping: Cell<bool>,
+    /// When a line last got its outcome.
+    pub(super) served_at: Cell<Instant>,
 }
 
 impl<'a> Writer<'a> {
@@ -80,6 +82,7 @@ impl<'a> Writer<'a> {
             clock_offset: 0,
             scope: None,
             is_stopping: Cell::new(false),
+            served_at: Cell::new(Instant::now()),
         }
     }
 
@@ -90,6 +93,7 @@ impl<'a> Writer<'a> {
             statement: None,
             queue: Rc::clone(&self.queue),
             is_stopping: self.is_stopping.clone(),
+            served_at: self.served_at.clone(),
             ..*self
         }
     }
