@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use api::internal::OperationBatch;
 use environment::Memory;
-use model::{Operation, Response};
+use model::{Operation, Read};
 use tokio::time::Instant;
 
 use crate::local::{Caller, LocalNode, LocalStream};
@@ -60,11 +60,13 @@ impl Direct {
             direct: self,
             now,
             attempts: Few::with_capacity(operations.len()),
-            is_alive: false,
+            has_answered: false,
         };
         self.stream
             .take(envelope, operations, timeout_millis, &mut submitted);
-        if submitted.is_alive {
+        // A node answers this even while its disk or its workers hang.
+        let is_for_voucher = matches!(operations, [Operation::Read(Read::Voucher)]);
+        if submitted.has_answered && !is_for_voucher {
             self.multiplexer.note_sign_of_life();
         }
         submitted.attempts
@@ -99,14 +101,13 @@ struct Submitted<'a> {
     direct: &'a Direct,
     now: Instant,
     attempts: Few<Attempt>,
-    /// The node has given a sign of life during the call.
-    is_alive: bool,
+    /// The node has answered an operation during the call.
+    has_answered: bool,
 }
 
 impl Caller for Submitted<'_> {
     fn answer(&mut self, answer: Answer) {
-        // A node vouches even while its disk or its workers hang.
-        self.is_alive |= !matches!(answer.result, Ok(Response::Voucher(_)));
+        self.has_answered = true;
         let outcome = outcome(self.direct.memory.as_ref(), answer);
         self.attempts.push(Attempt::Ended(outcome));
     }

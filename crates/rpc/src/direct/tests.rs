@@ -5,7 +5,7 @@ use std::time::Duration;
 use api::internal::PeerFrame;
 use futures::StreamExt as _;
 use locks::Mutex;
-use model::{Consistency, Key, NodeId, Read, ShardId, Voucher};
+use model::{Consistency, Key, NodeId, Response, ShardId, Voucher};
 
 use super::*;
 use crate::local::Answers;
