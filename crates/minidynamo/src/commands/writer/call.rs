@@ -175,8 +175,14 @@ impl Writer<'_> {
 
     async fn look_within(&self, change: &Change, limit: Duration) -> Result<Response, Failure> {
         let request = self.request(change, self.new_attempt(), Purpose::DryRun);
-        let dry_run = self.queue.alone(&request).repeated_for(limit);
-        dry_run.parsed().await.map_err(Failure::without_codes)
+        loop {
+            let began = Instant::now();
+            let dry_run = self.queue.alone(&request).repeated_for(limit);
+            match dry_run.parsed().await {
+                Err(failure) if has_lost_turn(&failure, began, self.served_at.get()) => {}
+                ended => return ended.map_err(Failure::without_codes),
+            }
+        }
     }
 
     /// What `--dry-run` does in place of a write.
@@ -244,7 +250,6 @@ impl Writer<'_> {
             let failure = match ended {
                 Ok(outcome) => {
                     call.is_in_doubt = false;
-                    self.served_at.set(Instant::now());
                     return Ok(Some(self.end_of(outcome)));
                 }
                 Err(failure) => failure,
@@ -255,7 +260,10 @@ impl Writer<'_> {
             call.is_in_doubt = !is_spent && (was_in_doubt || is_unknown);
 
             let since = first_failure.get_or_insert_with(Instant::now);
-            let waited = time_waited(since, &failure, self.served_at.get());
+            if has_lost_turn(&failure, *since, self.served_at.get()) {
+                *since = Instant::now();
+            }
+            let waited = since.elapsed();
             // The next request differs: it has a new identity, or says that it repeats this one.
             if !(is_spent || may_pass(&failure)) || waited >= self.context.admin_timeout {
                 return Err(failure.without_codes());
@@ -292,13 +300,10 @@ impl Writer<'_> {
     }
 }
 
-/// Lines compete for what a limit allows. So the wait of a throttled one begins anew whenever another
-/// one is served.
-fn time_waited(since: &mut Instant, failure: &Failure, served_at: Instant) -> Duration {
-    if failure.is(Reason::Overloaded) {
-        *since = served_at.max(*since);
-    }
-    since.elapsed()
+/// Lines compete for what a limit allows. So the wait of a throttled one begins anew if another one has
+/// been served meanwhile.
+fn has_lost_turn(failure: &Failure, since: Instant, served_at: Instant) -> bool {
+    failure.is(Reason::Overloaded) && served_at > since
 }
 
 pub(super) fn is_of_one_item(failure: &Failure) -> bool {
@@ -309,15 +314,14 @@ pub(super) fn is_of_one_item(failure: &Failure) -> bool {
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn a_throttled_line_waits_as_long_as_others_are_served() {
-        for (reason, seconds) in [(Reason::Overloaded, 1), (Reason::NoQuorum, 61)] {
-            let mut since = Instant::now();
-            sleep(Duration::from_mins(1)).await;
-            let served_at = Instant::now();
-            sleep(Duration::from_secs(1)).await;
-            let waited = time_waited(&mut since, &Failure::of(reason, "why"), served_at);
-            assert_eq!(waited.as_secs(), seconds);
-        }
+    #[test]
+    fn only_a_throttled_line_waits_anew_and_only_while_others_are_served() {
+        let since = Instant::now();
+        let later = since + Duration::from_secs(1);
+        let waits_anew =
+            |reason, served_at| has_lost_turn(&Failure::of(reason, "why"), since, served_at);
+        assert!(waits_anew(Reason::Overloaded, later));
+        assert!(!waits_anew(Reason::Overloaded, since));
+        assert!(!waits_anew(Reason::NoQuorum, later));
     }
 }

@@ -56,7 +56,7 @@ pub(in crate::commands) struct Writer<'a> {
     scope: Option<u32>,
     /// No call starts, and none is sent again unless its outcome is unknown.
     pub(super) is_stopping: Cell<bool>,
-    /// When a line last got its outcome.
+    /// When a line last ended.
     pub(super) served_at: Cell<Instant>,
 }
 
@@ -154,6 +154,7 @@ impl<'a> Writer<'a> {
         loop {
             for (call, end) in &ended {
                 room.release(call);
+                self.served_at.set(Instant::now());
                 let failure = match end {
                     End::Failed(failure) => Some(failure.clone()),
                     End::Conflict | End::Expired | End::Refused(_) | End::Uncertain => {
