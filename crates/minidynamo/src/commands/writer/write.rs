@@ -12,7 +12,7 @@ use std::time::Duration;
 use dynamodb::partiql::BulkStatement;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::call::{Call, End, is_of_one_item};
 use super::journal::{Journal, LineId};
@@ -28,6 +28,7 @@ use crate::commands::Context;
 use crate::commands::backup::wait;
 use crate::commands::call::batch::{Queue, Support};
 use crate::commands::call::too_old;
+use crate::commands::changes::interruption;
 use crate::failure::Failure;
 use crate::moment;
 
@@ -38,6 +39,8 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(20);
 const MAX_LINES_IN_ROUND: usize = 1024;
 /// If the cluster refuses so many lines, the writer goes by this computer's clock.
 const MAX_PROBES: usize = 100;
+/// A launcher such as npm's passes Ctrl-C on, so the same one can arrive twice within this time.
+const SAME_SIGNAL: Duration = Duration::from_secs(1);
 
 pub(in crate::commands) struct Writer<'a> {
     pub(super) context: &'a Context,
@@ -150,7 +153,8 @@ impl<'a> Writer<'a> {
         let mut room = Room::new(self.verb.direction(), self.caution(), self.options.rate);
         let mut calls = FuturesUnordered::new();
         let mut ended: Vec<(Call, End)> = Vec::new();
-        let mut stop: Option<(Failure, Instant)> = None;
+        let mut stop: Option<Failure> = None;
+        let mut patience = pin!(self.patience());
         loop {
             for (call, end) in &ended {
                 room.release(call);
@@ -190,15 +194,14 @@ impl<'a> Writer<'a> {
 
             let may_start = stop.is_none() && lines.peek().is_some();
             if calls.is_empty() && !may_start {
-                return stop.map_or(Ok(()), |(failure, _)| Err(failure));
+                return stop.map_or(Ok(()), Err);
             }
-            let stop_by = stop.as_ref().map(|(_, deadline)| *deadline);
             tokio::select! {
                 biased;
                 failure = &mut interrupted, if stop.is_none() => stop = Some(self.stop(failure)),
                 Some(first) = calls.next() => ended.extend(first),
                 () = room.until_free(), if may_start => {}
-                () = sleep_until(stop_by.unwrap_or_else(Instant::now)), if stop_by.is_some() => calls.clear(),
+                () = &mut patience, if stop.is_some() => calls.clear(),
             }
             // The connection's task delivers the responses that have arrived meanwhile.
             tokio::task::yield_now().await;
@@ -208,11 +211,19 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Returns the failure, and the time by which the running calls must end. A batch is answered only
-    /// when its slowest shard has answered or run out of time.
-    fn stop(&self, failure: Failure) -> (Failure, Instant) {
+    fn stop(&self, failure: Failure) -> Failure {
         self.is_stopping.set(true);
-        (failure, Instant::now() + send_timeout(self.context))
+        failure
+    }
+
+    /// How long the running calls may still take after a stop, unless Ctrl-C follows. A batch is
+    /// answered only when its slowest shard has answered or run out of time.
+    async fn patience(&self) {
+        let interrupted = async {
+            sleep(SAME_SIGNAL).await;
+            Ok::<_, Failure>(interruption()?.await)
+        };
+        _ = timeout(send_timeout(self.context), interrupted).await;
     }
 
     /// Reads lines while there is room, and notes their writes as begun.
