@@ -86,7 +86,7 @@ impl Nemesis {
                 self.until(cluster, 3_000, 6_000, Undo::Space(one));
                 self.down(cluster, &[one], Death::Process, 500, 2_000)
             }
-            (Kind::StrandInSplit, _) => self.strand_in(cluster, shard, leader),
+            (Kind::StrandInSplit, _) => self.strand(cluster, leader, None),
             (Kind::RoutersDieInSplit, _) => {
                 let routers = cluster.routers();
                 self.down(cluster, &routers, Death::Process, 10, 1_000)

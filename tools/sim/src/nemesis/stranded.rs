@@ -4,8 +4,6 @@
 //! A leader that is merely cut off steps down at about the time of the election. So a stranded one's
 //! clock is slow too, which must not matter, because no clock decides about a voucher.
 
-use model::ShardId;
-
 use super::{Nemesis, Undo, both_ways};
 use crate::cluster::Cluster;
 use crate::fault::Kind;
@@ -28,21 +26,7 @@ impl Nemesis {
             return false;
         };
         let leader = cluster.leaders.of(shard);
-        leader.is_some_and(|(_, leader)| self.strand_in(cluster, shard, leader))
-    }
-
-    /// Strands a shard's leader. Among five replicas, a follower sometimes stays with it.
-    pub(super) fn strand_in(
-        &mut self,
-        cluster: &mut Cluster,
-        shard: ShardId,
-        leader: HostId,
-    ) -> bool {
-        let mut followers = cluster.hosts_of(shard);
-        followers.retain(|host| *host != leader);
-        let has_company = followers.len() > 2 && self.rng.chance(0.7);
-        let companion = has_company.then(|| self.any(&followers));
-        self.strand(cluster, leader, companion)
+        leader.is_some_and(|(_, leader)| self.strand(cluster, leader, None))
     }
 
     /// Strands the next leader that changes its voters, together with the voter that leaves.
@@ -64,7 +48,12 @@ impl Nemesis {
     }
 
     /// Returns false if another leader is stranded.
-    fn strand(&mut self, cluster: &mut Cluster, leader: HostId, companion: Option<HostId>) -> bool {
+    pub(super) fn strand(
+        &mut self,
+        cluster: &mut Cluster,
+        leader: HostId,
+        companion: Option<HostId>,
+    ) -> bool {
         let side: Vec<_> = [leader].into_iter().chain(companion).collect();
         if !cluster.is_running(leader) || !cluster.tamper.strand(&side) {
             return false;

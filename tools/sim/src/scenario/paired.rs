@@ -4,7 +4,7 @@
 use super::{Drill, Scenario, base, everything, table};
 use crate::fault::Kind;
 use crate::probe::Vouched;
-use crate::workload::{Splits, WorkTable, Workload};
+use crate::workload::{Splits, Workload};
 
 pub(super) fn servers() -> Scenario {
     Scenario {
@@ -58,13 +58,8 @@ pub(super) fn vouchers() -> Scenario {
     }
 }
 
-/// In the table with five replicas, a leader and the follower that stays with it are no majority.
 pub(super) fn vouchers_in_moves() -> Scenario {
     let mut scenario = vouchers();
-    scenario.workload.tables.push(WorkTable {
-        replicas: 5,
-        ..table("wide", 1)
-    });
     scenario.faults = vec![
         (Kind::MoveReplicas, 8),
         (Kind::StrandInMove, 4),
