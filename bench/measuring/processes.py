@@ -4,7 +4,6 @@ import json
 import os
 import random
 import select
-import shutil
 import signal
 import socket
 import subprocess
@@ -161,12 +160,8 @@ def started(command: list[str], stop: signal.Signals = signal.SIGKILL) -> Iterat
             process.send_signal(stop)
 
 
-def has_zookeeper() -> bool:
-    return all(map(os.path.exists, ZOOKEEPER_JARS.split(":"))) and shutil.which("java") is not None
-
-
 def start_zookeeper(directory: Path, processes: ExitStack, address: str = ZOOKEEPER) -> Process:
-    if not has_zookeeper():
+    if not all(map(os.path.exists, ZOOKEEPER_JARS.split(":"))):
         sys.exit("ZooKeeper is missing: apt-get install zookeeper")
     host, port = address.split(":")
     settings = directory / "zoo.cfg"
