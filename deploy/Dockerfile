@@ -1,6 +1,7 @@
 # From the root of the repository: docker build -f deploy/Dockerfile -t minidynamo .
 # In place of amazon/dynamodb-local:  docker build -f deploy/Dockerfile --target local -t minidynamo-local .
 
+# This stage builds a plain binary. The images of a release have that of its archive, which is profile-guided on x86-64.
 FROM rust:1.100-bookworm AS build
 WORKDIR /source
 COPY . .

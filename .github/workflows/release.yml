@@ -40,7 +40,7 @@ jobs:
       matrix:
         libc: [gnu, musl]
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 200
     env:
       RUSTUP_TOOLCHAIN: "1.100"
       TARGETS: --target x86_64-unknown-linux-${{ matrix.libc }} --target aarch64-unknown-linux-${{ matrix.libc }}
@@ -51,8 +51,13 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: "3.11"
-      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update ${{ env.TARGETS }}
-      - run: scripts/release ${{ env.TARGETS }}
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update --component llvm-tools ${{ env.TARGETS }}
+      - name: Install ZooKeeper, for the training
+        run: |
+          sudo apt-get update
+          sudo apt-get install -y --no-install-recommends libzookeeper-java default-jre-headless
+      # The binary for x86-64 is profile-guided. That for ARM64 is plain, because it can't run here.
+      - run: scripts/release --pgo required ${{ env.TARGETS }}
       - uses: actions/upload-artifact@v4
         with:
           name: packages-${{ matrix.libc }}

@@ -15,7 +15,7 @@ from .processes import progress
 
 ROOT = Path(__file__).resolve().parents[2]
 BUILT = str(ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "dist/minidynamo")
-BINARY_HELP = "the binary to measure (default: that of profile dist)"
+BINARY_HELP = "the binary to run (default: that of profile dist)"
 ONLY_HELP = "only the rows with this name, in which * stands for any text; may be repeated. A wrong name lists all"
 
 
@@ -72,8 +72,8 @@ def add_server_options(parser: argparse.ArgumentParser) -> None:
 
 
 def apply_server_options(options: argparse.Namespace) -> None:
-    if not Path(options.binary).is_file():
-        sys.exit(f"{options.binary} is missing: run `cargo build --profile dist`, or correct --binary")
+    if not shutil.which(os.path.abspath(options.binary)):
+        sys.exit(f"{options.binary} is no program: run `cargo build --profile dist`, or correct --binary")
     if not options.directory.is_dir():
         sys.exit(f"{options.directory} is no directory: choose another --directory")
     options.binary = os.path.abspath(options.binary)

@@ -1,13 +1,12 @@
 """Measures a command of the command line."""
 
-import os
 import subprocess
 import time
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from .processes import Cluster, megabytes
+from .processes import Cluster, clean_environment, megabytes
 
 SAMPLE_SECONDS = 0.05
 
@@ -23,7 +22,7 @@ def run(cluster: Cluster, output: Path, *arguments: str) -> Command:
     begun = time.monotonic()
     peak = 0.0
     command = [*cluster.binary.command, *arguments]
-    variables = os.environ | {"XDG_STATE_HOME": str(cluster.directory)}
+    variables = clean_environment() | {"XDG_STATE_HOME": str(cluster.directory)}
     with (
         output.open("w") as file,
         subprocess.Popen(command, stdout=file, cwd=cluster.directory, env=variables) as process,

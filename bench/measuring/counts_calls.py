@@ -86,6 +86,11 @@ def contents() -> list[Json]:
     return [json.loads(b"{%b}" % sequence.next()) for _ in range(256)]
 
 
+def use_contents(others: Sequence[Json]) -> None:
+    """From here on, records have one of these beside their key and their counter."""
+    contents()[:] = others
+
+
 def record(its_key: Json, visits: int = 0) -> Json:
     """An item of 1 KB, as in a table at a real size, with a counter."""
     variant = zlib.crc32(compact(its_key).encode()) % len(contents())
@@ -175,7 +180,7 @@ def hot_get(place: Place, **options: object) -> Call:
 
 
 def projected(item: Json) -> Json:
-    return {name: item[name] for name in PROJECTED}
+    return {name: item[name] for name in PROJECTED if name in item}
 
 
 def projecting_get(place: Place) -> Call:

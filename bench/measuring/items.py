@@ -51,10 +51,11 @@ def create(endpoint: Endpoint, table: str, shards: int | None, indexed: Sequence
     if indexed:
         more["GlobalSecondaryIndexes"] = [index(it) for it in indexed]
     types = dict.fromkeys(["id", *indexed], "S") | {"at": "N"}
+    definitions = [{"AttributeName": name, "AttributeType": kind} for name, kind in types.items()]
+    more.setdefault("AttributeDefinitions", definitions)
     endpoint.call(
         "CreateTable", TableName=table, BillingMode="PAY_PER_REQUEST",
         KeySchema=[{"AttributeName": "id", "KeyType": "HASH"}, {"AttributeName": "at", "KeyType": "RANGE"}],
-        AttributeDefinitions=[{"AttributeName": name, "AttributeType": kind} for name, kind in types.items()],
         **more,
     )
     until_active(endpoint, table)

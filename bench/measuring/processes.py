@@ -4,6 +4,7 @@ import json
 import os
 import random
 import select
+import shutil
 import signal
 import socket
 import subprocess
@@ -105,11 +106,15 @@ def create_with_stream(table: str, **more: object) -> None:
     wait_until(f"the table {table}", lambda: describe(table)["TableStatus"] == "ACTIVE", pause=0.01)
 
 
+def clean_environment() -> dict[str, str]:
+    """The user's own settings must not change what is measured."""
+    return {name: it for name, it in os.environ.items() if not name.startswith(("MINIDYNAMO_", "ETCD_"))}
+
+
 class Process(subprocess.Popen[bytes]):
     def __init__(self, command: list[str], log: IO[bytes]) -> None:
         self.command, self.log = command, log
-        # The user's own settings must not change what is measured.
-        variables = {name: it for name, it in os.environ.items() if not name.startswith(("MINIDYNAMO_", "ETCD_"))}
+        variables = clean_environment()
         try:
             super().__init__(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log, env=variables)
         except OSError as error:
@@ -160,8 +165,12 @@ def started(command: list[str], stop: signal.Signals = signal.SIGKILL) -> Iterat
             process.send_signal(stop)
 
 
+def has_zookeeper() -> bool:
+    return all(map(os.path.exists, ZOOKEEPER_JARS.split(":"))) and shutil.which("java") is not None
+
+
 def start_zookeeper(directory: Path, processes: ExitStack, address: str = ZOOKEEPER) -> Process:
-    if not all(map(os.path.exists, ZOOKEEPER_JARS.split(":"))):
+    if not has_zookeeper():
         sys.exit("ZooKeeper is missing: apt-get install zookeeper")
     host, port = address.split(":")
     settings = directory / "zoo.cfg"
@@ -211,7 +220,9 @@ class Binary:
 
     def run(self, *arguments: str) -> str:
         words = [*self.command, *arguments]
-        done = subprocess.run(words, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+        done = subprocess.run(
+            words, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False, env=clean_environment()
+        )
         if done.returncode != 0:
             sys.exit(f"{' '.join(arguments)}: {done.stderr}")
         return done.stdout
@@ -271,6 +282,11 @@ class Cluster:
 
     def start_dev(self, nodes: int) -> None:
         self.add_router("dev", "--nodes", str(nodes), "--data-dir", str(self.directory / "dev"), *self.flags)
+
+    def start_local(self) -> None:
+        address = self.addresses.dynamodb[0]
+        local = [self.binary.path, "local", "-inMemory", "-port", address.split(":")[1]]
+        self.add_program(["env", *self.binary.variables, *local], address).until_ready()
 
     def start_nodes_and_router(self, *router_flags: str) -> None:
         """Separate processes, so that clients stay connected when a data node fails."""

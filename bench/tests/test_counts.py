@@ -182,7 +182,7 @@ def test_a_write_with_an_unknown_outcome_is_not_repeated():
 
 def test_a_row_begins_again_with_other_keys_after_a_closed_connection():
     side = Side(SimpleNamespace(cluster=SimpleNamespace(binary=SimpleNamespace(path="old"))), None)
-    side.tables[NEW_PUT.table] = TABLE
+    side.tables.created[NEW_PUT.table] = TABLE
     keys = []
 
     def count_once(row, _effort, attempt):

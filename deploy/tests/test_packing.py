@@ -6,7 +6,8 @@ import tarfile
 import zipfile
 
 import pytest
-from packing.common import Binary, Release, run
+from packing import guided
+from packing.common import Binary, Release, run, write
 from packing.elf import check_portable
 from packing.npm import build_main_package, build_platform_package
 from packing.system import build_archive, build_deb
@@ -99,3 +100,80 @@ def test_the_archive_for_macos_is_reproducible_and_needs_no_program_of_linux(tmp
 def test_a_version_that_pip_would_not_understand_is_refused():
     with pytest.raises(SystemExit, match="can't have the version"):
         python_version("1.0.0-nightly")
+
+
+@pytest.fixture
+def machine(tmp_path, monkeypatch):
+    """A machine for x86-64 with all that a profile-guided build needs. Returns the file of each part."""
+    libraries = tmp_path / "rustlib/lib"
+    parts = {
+        "tool": tmp_path / "rustlib/bin/llvm-profdata",
+        "runtime": libraries / "libprofiler_builtins-0.rlib",
+        "zookeeper": tmp_path / "zookeeper.jar",
+    }
+    for path in parts.values():
+        write(path, "", 0o755)
+    write(tmp_path / "rustc", f"#!/bin/sh\necho {libraries}\n", 0o755)
+    write(tmp_path / "train", f"import os\nprint('' if os.path.exists('{parts['zookeeper']}') else 'no ZooKeeper')\n")
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+    monkeypatch.delenv("LLVM_PROFDATA", raising=False)
+    monkeypatch.setattr(guided, "TRAINING", tmp_path / "train")
+    monkeypatch.setattr(guided, "runs_here", lambda target: target not in (ARM, ARM_MUSL))
+    return parts
+
+
+@pytest.mark.parametrize("mode", ["auto", "required"])
+@pytest.mark.parametrize("target", [X86, X86_MUSL])
+def test_a_binary_that_runs_here_is_profile_guided(machine, capsys, target, mode):
+    assert guided.decide(target, mode)
+    assert capsys.readouterr().err == ""
+
+
+@pytest.mark.parametrize(
+    ("target", "mode", "reason"),
+    [(X86, "off", "--pgo is off"), (ARM, "required", "can't run it"), (MAC, "required", "only on Linux")],
+)
+def test_a_plain_binary_is_announced_with_its_reason(machine, capsys, target, mode, reason):
+    assert not guided.decide(target, mode)
+    printed = capsys.readouterr()
+    assert printed.err.startswith(f"building a plain binary for {target.triple}")
+    assert reason in printed.err
+    # Callers read the packages' paths there.
+    assert printed.out == ""
+
+
+@pytest.mark.parametrize(
+    ("part", "advice"), [("tool", "add llvm-tools"), ("runtime", "rustup target add"), ("zookeeper", "no ZooKeeper")]
+)
+def test_a_missing_part_gives_a_plain_binary_unless_the_optimisation_is_required(machine, capsys, part, advice):
+    machine[part].unlink()
+    assert not guided.decide(X86, "auto")
+    assert advice in capsys.readouterr().err
+    with pytest.raises(SystemExit, match=advice):
+        guided.decide(X86, "required")
+
+
+def test_a_variable_names_the_tool_and_must_be_right(machine, monkeypatch):
+    monkeypatch.setenv("LLVM_PROFDATA", "/bin/true")
+    assert guided.find_tool() == "/bin/true"
+    monkeypatch.setenv("LLVM_PROFDATA", "/no/such/tool")
+    with pytest.raises(SystemExit, match="LLVM_PROFDATA names no program"):
+        guided.decide(X86, "auto")
+
+
+def test_a_profile_that_rustc_would_ignore_is_refused(tmp_path):
+    write(tmp_path / "merged.profdata", "no profile")
+    with pytest.raises(SystemExit, match=r"(?s)invalid instrumentation profile.*rustc can't use the profile"):
+        guided.check_readable(tmp_path / "merged.profdata")
+
+
+def test_a_profile_with_the_symbols_of_another_build_is_refused(tmp_path):
+    def with_function(name):
+        write(tmp_path / f"{name}.c", f"void {name}(void) {{}}")
+        run("cc", "-c", f"{name}.c", cwd=tmp_path)
+        return tmp_path / f"{name}.o"
+
+    instrumented = with_function("_RNvCs1_5crate3run")
+    guided.check_same_functions(instrumented, instrumented)
+    with pytest.raises(SystemExit, match="only 0 of the 1 functions"):
+        guided.check_same_functions(instrumented, with_function("_RNvCs2_5crate3run"))

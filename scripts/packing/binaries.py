@@ -2,7 +2,9 @@
 
 import json
 import os
+from collections.abc import Mapping
 from pathlib import Path
+from typing import Any
 
 from .common import Binary, files_below, run
 from .elf import check_portable
@@ -13,32 +15,40 @@ from .toolchain import MUSL_LICENCE, install_zigbuild, standard_library
 PRODUCT = ["--locked", "--package=minidynamo"]
 
 
-def compile_binary(target: Target) -> Binary:
+def compile_program(target: Target, variables: Mapping[str, str] | None = None) -> Path:
+    """Returns cargo's file, which the next build for this target replaces. The variables are for cargo."""
     options = ["--profile", "dist", *PRODUCT, "--message-format=json-render-diagnostics", *standard_library(target)]
     if target.system == "linux":
         # With the debug information, Zig would also strip the names of functions, which backtraces need.
         keep_names = '--config=profile.dist.package.minidynamo.strip="none"'
         triple = target.triple if target.is_static else f"{target.triple}.{dotted(OLDEST_GLIBC)}"
-        output = run(install_zigbuild(), "zigbuild", keep_names, *options, "--target", triple)
+        output = run(install_zigbuild(), "zigbuild", keep_names, *options, "--target", triple, variables=variables)
     else:
         os.environ["MACOSX_DEPLOYMENT_TARGET"] = dotted(OLDEST_MACOS)
-        output = run("cargo", "build", *options, "--target", target.triple)
+        output = run("cargo", "build", *options, "--target", target.triple, variables=variables)
     messages = map(json.loads, output.splitlines())
-    path = next(Path(message["executable"]) for message in messages if message.get("executable"))
+    return next(Path(message["executable"]) for message in messages if message.get("executable"))
+
+
+def checked_binary(target: Target, path: Path) -> Binary:
     if target.system == "linux":
         check_portable(path, target)
     return Binary(target, path, third_party_notices(target))
+
+
+def crates_of(target: Target) -> list[dict[str, Any]]:
+    """What `cargo metadata` says of each crate."""
+    platform = f"--filter-platform={target.triple}"
+    return list(json.loads(run("cargo", "metadata", "--locked", "--format-version=1", platform))["packages"])
 
 
 def third_party_notices(target: Target) -> str:
     """Collects the licences of the crates in the binary. Most of them demand that their text goes with each copy."""
     tree = run("cargo", "tree", *PRODUCT, "--edges=normal,no-proc-macro", "--prefix=none", "--target", target.triple)
     linked = {tuple(line.split()[:2]) for line in tree.splitlines()}
-    platform = f"--filter-platform={target.triple}"
-    metadata = json.loads(run("cargo", "metadata", "--locked", "--format-version=1", platform))
     crates: list[str] = []
     users: dict[str, list[str]] = {}
-    for crate in metadata["packages"]:
+    for crate in crates_of(target):
         if crate["source"] is None or (crate["name"], f"v{crate['version']}") not in linked:
             continue
         name = f"{crate['name']} {crate['version']}"

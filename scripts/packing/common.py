@@ -1,9 +1,11 @@
 """What all packages are made from, and helpers for commands and files."""
 
 import gzip
+import os
 import subprocess
 import sys
 import tarfile
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -32,10 +34,11 @@ class Release:
     compressed: bool
 
 
-def run(*command: str | Path, cwd: Path = ROOT) -> str:
-    """Returns what a command prints. Exits if it fails."""
+def run(*command: str | Path, cwd: Path = ROOT, variables: Mapping[str, str] | None = None) -> str:
+    """Returns what a command prints. Exits if it fails. The variables are added to its environment."""
+    environment = {**os.environ, **(variables or {})}
     try:
-        done = subprocess.run(command, cwd=cwd, stdout=subprocess.PIPE, text=True)
+        done = subprocess.run(command, cwd=cwd, env=environment, stdout=subprocess.PIPE, text=True)
     except OSError as error:
         sys.exit(f"can't run {command[0]}: {error.strerror}; `scripts/release --help` says what it needs")
     if done.returncode != 0:

@@ -24,6 +24,11 @@ def other_libraries(binary: Path) -> list[str]:
     return [name for name in shared_libraries(binary) if not re.match(of_glibc, name)]
 
 
+def rust_functions(binary: Path) -> set[str]:
+    """Returns their mangled names, without the endings that LLVM adds."""
+    return set(re.findall(r"(?m) FUNC .* (_R\w+)", run("readelf", "--wide", "--symbols", binary)))
+
+
 def check_portable(binary: Path, target: Target) -> None:
     """Exits if a supported system could not load the binary."""
     if target.is_static and (libraries := shared_libraries(binary)):

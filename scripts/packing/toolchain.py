@@ -29,14 +29,18 @@ def install_zigbuild() -> Path:
     return TOOLS / "bin/cargo-zigbuild"
 
 
+def library_folder(target: Target) -> Path:
+    """Where rustup puts the target's standard library."""
+    return Path(run("rustc", "--print=target-libdir", "--target", target.triple).strip())
+
+
 def standard_library(target: Target) -> list[str]:
     """Returns the options with which cargo gets the target's standard library.
 
     If rustup has not installed it, cargo compiles it from conda-forge's copy of its sources. That is an unstable
     feature of cargo, so this also sets the variables that allow it.
     """
-    folder = Path(run("rustc", "--print=target-libdir", "--target", target.triple).strip())
-    if any(folder.glob("libstd-*")):
+    if any(library_folder(target).glob("libstd-*")):
         return []
     version = run("rustc", "--version").split()[1]
     prefix = ROOT / f"target/rust-src-{version}"

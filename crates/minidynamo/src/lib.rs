@@ -46,21 +46,21 @@ use commands::Context;
 use failure::Failure;
 
 /// Runs a command line and returns the exit code of the process. The first argument is the
-/// program's name. `--version` names the `commit`.
-pub fn run(arguments: impl IntoIterator<Item = OsString>, commit: Option<&str>) -> ExitCode {
+/// program's name. `--version` names the `build`: its commit, and whether a profile guided it.
+pub fn run(arguments: impl IntoIterator<Item = OsString>, build: Option<&str>) -> ExitCode {
     tls::install_provider();
     let arguments: Vec<_> = arguments.into_iter().collect();
     let (json, result) = match Cli::read(&arguments) {
         Ok(cli) => (
             cli.client.output == OutputFormat::Json,
-            dispatch(cli, commit),
+            dispatch(cli, build),
         ),
         Err(error) if error.kind() == clap::error::ErrorKind::DisplayVersion => {
-            let commit = commit.map_or_default(|it| format!(" ({it})"));
+            let build = build.map_or_default(|it| format!(" ({it})"));
             let version = env!("CARGO_PKG_VERSION");
             (
                 false,
-                output::print(&format!("minidynamo {version}{commit}")),
+                output::print(&format!("minidynamo {version}{build}")),
             )
         }
         Err(error) => (
@@ -78,7 +78,7 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>, commit: Option<&str>) 
 }
 
 #[expect(clippy::too_many_lines, reason = "one short arm for each command")]
-fn dispatch(cli: Cli, commit: Option<&str>) -> Result<(), Failure> {
+fn dispatch(cli: Cli, build: Option<&str>) -> Result<(), Failure> {
     parent::watch()?;
     if cli.command.is_server() {
         // A wrong value ends the process before it opens a file.
@@ -180,7 +180,7 @@ fn dispatch(cli: Cli, commit: Option<&str>) -> Result<(), Failure> {
             commands::ok_to_stop::run(&args, &context).await
         }),
         Command::StopNow(args) => commands::stop_now::run(&args),
-        Command::Report(args) => commands::report::run(&args, &cli.client, commit),
+        Command::Report(args) => commands::report::run(&args, &cli.client, build),
         Command::DrainNode(args) => Context::run(&cli.client, async |context| {
             commands::drain_node::run(&args, &context).await
         }),

@@ -9,5 +9,9 @@ use mimalloc::MiMalloc;
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
-    minidynamo::run(std::env::args_os(), commit::hash!())
+    // `scripts/release` sets the variable for the two builds of profile-guided optimisation.
+    let labels = [commit::hash!(), option_env!("BUILD_LABEL_OF_MINIDYNAMO")];
+    let labels: Vec<&str> = labels.into_iter().flatten().collect();
+    let build = (!labels.is_empty()).then(|| labels.join(", "));
+    minidynamo::run(std::env::args_os(), build.as_deref())
 }

@@ -144,7 +144,7 @@ impl Report {
     }
 }
 
-pub fn run(args: &Args, client: &ClientArgs, commit: Option<&str>) -> Result<(), Failure> {
+pub fn run(args: &Args, client: &ClientArgs, build: Option<&str>) -> Result<(), Failure> {
     let (mut report, installed) = (Report::default(), Path::new(INSTALLED));
     let path = args
         .config
@@ -162,7 +162,7 @@ pub fn run(args: &Args, client: &ClientArgs, commit: Option<&str>) -> Result<(),
     let file = file.unwrap_or_default();
     report
         .files
-        .push(("machine.txt".to_owned(), machine(commit)));
+        .push(("machine.txt".to_owned(), machine(build)));
     for (path, number) in args.log.iter().zip(1..) {
         report.add(
             &format!("log-{number}.txt"),
@@ -232,7 +232,7 @@ pub fn run(args: &Args, client: &ClientArgs, commit: Option<&str>) -> Result<(),
     })
 }
 
-fn machine(commit: Option<&str>) -> String {
+fn machine(build: Option<&str>) -> String {
     let system = rustix::system::uname();
     let kernel = [system.sysname(), system.release(), system.machine()]
         .map(|it| it.to_string_lossy())
@@ -240,12 +240,12 @@ fn machine(commit: Option<&str>) -> String {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let files = ["/etc/os-release", "/proc/loadavg", "/proc/meminfo"]
         .map(|it| std::fs::read_to_string(it).unwrap_or_default());
-    let (commit, time) = (
-        commit.unwrap_or_default(),
+    let (build, time) = (
+        build.unwrap_or_default(),
         dynamodb::time::utc(moment::now()),
     );
     format!(
-        "minidynamo {} {commit}\n{time}\n{kernel}, {cores} cores\n\n{}",
+        "minidynamo {} {build}\n{time}\n{kernel}, {cores} cores\n\n{}",
         api::RELEASE,
         files.join("\n")
     )
