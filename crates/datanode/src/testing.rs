@@ -36,6 +36,7 @@ impl Clock for ManualClock {
 pub(crate) struct SlowStore {
     inner: MemoryStore,
     wait: Mutex<Option<Box<dyn FnOnce() + Send>>>,
+    pub(crate) warmed_keys: AtomicU64,
 }
 
 impl SlowStore {
@@ -55,6 +56,10 @@ impl StateStore for SlowStore {
 
     fn get_cached(&self, key: &[u8]) -> Option<Bytes> {
         self.inner.get_cached(key)
+    }
+
+    fn warm(&self, _: &[u8]) {
+        self.warmed_keys.fetch_add(1, Ordering::Relaxed);
     }
 
     fn write_all(&self, batches: Vec<Batch>) -> Result<(), StoreError> {

@@ -179,6 +179,13 @@ impl ReadHandle {
         (current == generation || mutant!(OldGenerationRead)).then_some(Ok(None))
     }
 
+    /// See [`StateStore::warm`].
+    pub fn warm(&self, key: &Key) {
+        let Shared { store, shard, .. } = &*self.shared;
+        let generation = self.shared.generation.load(Ordering::Acquire);
+        store.warm(&keys::item(*shard, generation, key));
+    }
+
     /// See [`StateStore::has_slow_reads`].
     pub fn has_slow_reads(&self) -> bool {
         self.shared.store.has_slow_reads()

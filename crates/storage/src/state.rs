@@ -74,7 +74,7 @@ pub trait StateStore: Send + Sync + 'static {
     }
 
     /// The value of a key if it is a recent item. Never waits. After `None`, only
-    /// [`get`](StateStore::get) can tell whether the key exists.
+    /// [`get`](StateStore::get) can tell whether the key exists. It does not count as a read.
     fn get_cached(&self, _key: &[u8]) -> Option<Bytes> {
         None
     }
@@ -83,6 +83,10 @@ pub trait StateStore: Send + Sync + 'static {
     fn get_at_once(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.get_cached(key).map(Some).ok_or(StoreError::WouldWait)
     }
+
+    /// Makes a key a [recent item](StateStore::get_cached) for a get that follows, unless that needs the
+    /// disk. The two count as one read.
+    fn warm(&self, _key: &[u8]) {}
 
     /// Whether look-ups wait for the disk so often that [`read_ahead`](StateStore::read_ahead) pays.
     /// Cheap, and never waits.

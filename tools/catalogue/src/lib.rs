@@ -2863,6 +2863,24 @@ catalogue! {
         needs: "a query whose blocks are cached only in part",
         caught_by: Test("storage"),
     }
+    PageCacheIgnoresBacklog "page-cache-ignores-backlog" {
+        mistake: "Threads that must not wait go on reading from the system's cache while the disk is behind.",
+        violates: "a router finds its way around a hung disk",
+        needs: "a hung disk, and reads whose misses fill its queue",
+        caught_by: Test("storage"),
+    }
+    PageCacheTakesAllThreads "page-cache-takes-all-threads" {
+        mistake: "Any number of threads that must not wait read from the system's cache at once.",
+        violates: "a router finds its way around a hung disk",
+        needs: "a hung disk whose queue is full",
+        caught_by: Test("storage"),
+    }
+    ShorterBlockBelieved "shorter-block-believed" {
+        mistake: "A read from the system's cache takes a block that is shorter than its index says.",
+        violates: "damage gives an error, never a wrong result",
+        needs: "a misdirected write that leaves another table's filter",
+        caught_by: Test("storage"),
+    }
     StaleReadFillsCache "stale-read-fills-cache" {
         mistake: "A read caches its value although a write has replaced it meanwhile.",
         violates: "consistent reads are linearizable",

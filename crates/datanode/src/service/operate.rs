@@ -571,6 +571,18 @@ mod tests {
         assert!(results.is_empty());
     }
 
+    #[tokio::test]
+    async fn a_consistent_get_warms_its_item_before_it_waits_for_the_worker() {
+        let store = Arc::new(SlowStore::default());
+        let (intake, _results) = reading(store.clone());
+        let get = Read::Get {
+            key: model::Key::new("key".into()).unwrap(),
+            consistency: Consistency::Strong,
+        };
+        assert_eq!(call_directly(&intake, get, true), None);
+        assert_eq!(store.warmed_keys.load(Ordering::Relaxed), 1);
+    }
+
     fn reads(read: &Read, count: u64) -> OperationBatch {
         let get = |correlation| internal::Operation {
             correlation,

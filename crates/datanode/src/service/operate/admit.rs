@@ -110,6 +110,12 @@ impl Intake {
         }
         let permit = self.permit(shard, &operation, now_millis)?;
         if let Some(correlation) = wait() {
+            // The applier reads a recent item without changing threads.
+            if let Operation::Read(Read::Get { key, .. }) = &operation
+                && let Some(reader) = self.readers.get(shard)
+            {
+                reader.warm(key);
+            }
             let reply = self.reply(correlation, operation.is_write(), permit);
             let request = Request {
                 shard,

@@ -1,6 +1,6 @@
 //! Takes the operations of a caller in this process, on the caller's thread.
 //!
-//! That thread never reads from disk: if the disk hangs, the caller must be free to ask another node.
+//! That thread reads only from memory: if the disk hangs, the caller must be free to ask another node.
 
 use api::Error;
 use model::Operation;

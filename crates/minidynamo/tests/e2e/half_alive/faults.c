@@ -2,6 +2,7 @@
 //
 // SIGUSR1  from now on, reads of the state store's tables never return.
 // SIGWINCH from now on, each of these reads takes two seconds.
+//          Both spare small blocks, which a server takes from the system's cache. So the tests use large items.
 // SIGURG   syncs of files hang until the next such signal.
 // SIGUSR2  one reading of the clock fails, so that Rust panics. It is the next one within the function that
 //          PANIC_IN names by its offset and its size, as `nm --print-size` prints them.

@@ -7,6 +7,7 @@ mod blocks;
 mod builder;
 mod key;
 mod memtable;
+mod page_cache;
 mod table;
 mod walk;
 

@@ -37,6 +37,9 @@ pub struct LsmOptions {
     pub most_memtable_bytes: u64,
     /// Maximum number of open table files.
     pub open_files: usize,
+    /// So many threads of the process that must not wait may read from the operating system's cache at
+    /// once.
+    pub page_cache_readers: usize,
     /// Compaction stops when no more than this many bytes are free on the disk.
     pub keep_free_bytes: u64,
     /// When scans take shortcuts over deleted keys and old versions.
@@ -70,6 +73,7 @@ impl Default for LsmOptions {
             least_memtable_bytes: 16 << 20,
             most_memtable_bytes: 320 << 20,
             open_files: descriptors.clamp(DESCRIPTORS.0, DESCRIPTORS.1) as usize,
+            page_cache_readers: 0,
             keep_free_bytes: 0,
             gaps: GapLimits::default(),
             check_every: Duration::from_hours(7 * 24),

@@ -53,6 +53,8 @@ const STRIPES: usize = 1024;
 pub(super) struct Recent {
     kept: Cache<Bytes, Bytes, InBytes>,
     hits: AtomicU64,
+    /// So many of the next hits have already counted as misses.
+    hits_to_skip: AtomicU64,
     /// Held during a write.
     adding: Mutex<Adding>,
     /// How many writes have finished.
@@ -94,6 +96,7 @@ impl Recent {
         Self {
             kept: Cache::with_weighter(entries, bytes, InBytes),
             hits: AtomicU64::default(),
+            hits_to_skip: AtomicU64::default(),
             adding: Mutex::default(),
             finished: AtomicU64::default(),
             everything,
@@ -114,9 +117,19 @@ impl Recent {
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<Bytes> {
-        let value = self.wants(key).then(|| self.kept.get(key))??;
-        self.hits.fetch_add(1, Relaxed);
+        let value = self.get_uncounted(key)?;
+        let skipped = (self.hits_to_skip).try_update(Relaxed, Relaxed, |it| it.checked_sub(1));
+        self.hits.fetch_add(u64::from(skipped.is_err()), Relaxed);
         Some(value)
+    }
+
+    pub(super) fn get_uncounted(&self, key: &[u8]) -> Option<Bytes> {
+        self.wants(key).then(|| self.kept.get(key))?
+    }
+
+    /// A miss has filled the cache for a get that follows.
+    pub(super) fn skip_a_hit(&self) {
+        self.hits_to_skip.fetch_add(1, Relaxed);
     }
 
     /// The cached value, or else the one that `read` finds in the tree.

@@ -217,6 +217,27 @@ fn a_get_reads_little_although_the_filter_of_its_table_is_larger_than_the_cache(
 }
 
 #[test]
+fn a_get_of_a_warmed_item_counts_once() {
+    let dir = quick_dir();
+    let store = LsmStore::stepped(dir.path(), &stepped()).unwrap();
+    let mut batch = Batch::cold();
+    batch.put("key", "value");
+    store.write(batch).unwrap();
+    assert_eq!(store.get_cached(b"key"), None);
+    for hits in 0..2 {
+        store.warm(b"key");
+        store.warm(b"absent");
+        assert_eq!(store.get_cached(b"key").unwrap(), "value");
+        assert_eq!(store.get_and_cache(b"key").unwrap().unwrap(), "value");
+        let activity = store.activity();
+        assert_eq!(
+            (activity.item_hits, activity.lookups.iter().sum()),
+            (hits, 1)
+        );
+    }
+}
+
+#[test]
 fn tables_are_compressed_and_keys_that_were_read_ahead_are_cached() {
     let dir = tempfile::tempdir().unwrap();
     let options = LsmOptions {
@@ -232,7 +253,7 @@ fn tables_are_compressed_and_keys_that_were_read_ahead_are_cached() {
     store.write_table(batch);
     assert_eq!(store.get_cached(&keys[0]), None);
     store.read_ahead(keys.clone());
-    assert!(keys.iter().all(|key| store.get_cached(key).is_some()));
+    assert!(keys.iter().all(|key| store.get(key).unwrap().is_some()));
     let activity = store.activity();
     assert_eq!(
         (activity.item_hits, activity.lookups.iter().sum()),

@@ -6,7 +6,6 @@
 //! Only checked blocks enter the cache.
 
 use std::fs::File;
-use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -22,6 +21,7 @@ use lsm_tree::table::{Block, BlockHandle, DataBlock, IndexBlock};
 use lsm_tree::{Cache, CompressionType, DescriptorTable, GlobalTableId, InternalValue, Result};
 
 use super::builder::has_foreign_stamp;
+use super::page_cache::{PageCache, would_wait};
 use super::{SeqNo, directed};
 use crate::state::lsm::drops::Keys;
 use crate::state::lsm::error::invalid;
@@ -30,7 +30,8 @@ use crate::state::lsm::error::invalid;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reach {
     Files,
-    /// For threads that must not wait for the disk. Any other block is an error.
+    /// For threads that must not wait for the disk: our cache, and that of the operating system. Any
+    /// other block is an error.
     Cache,
 }
 
@@ -38,6 +39,7 @@ pub(crate) enum Reach {
 pub(super) struct Caches {
     pub(super) blocks: Arc<Cache>,
     pub(super) descriptors: DescriptorTable,
+    pub(super) page_cache: PageCache,
     pub(super) hits: AtomicU64,
     pub(super) misses: AtomicU64,
 }
@@ -231,17 +233,26 @@ impl Blocks {
             caches.hits.fetch_add(1, Relaxed);
             return Ok(block);
         }
-        if reach == Reach::Cache {
-            return Err(io::Error::from(io::ErrorKind::WouldBlock).into());
-        }
-        let block = self.read(place, kind)?;
+        let block = match reach {
+            Reach::Files => self.read(place, kind)?,
+            Reach::Cache => self.read_at_once(place, kind)?,
+        };
         caches.misses.fetch_add(1, Relaxed);
         caches.blocks.insert_block(self.id, offset, block.clone());
         Ok(block)
     }
 
+    fn read_at_once(&self, place: &Place, kind: BlockType) -> Result<Block> {
+        let file = self.caches.descriptors.access_for_table(&self.id);
+        let file = file.ok_or_else(would_wait)?;
+        let page_cache = &self.caches.page_cache;
+        let block = page_cache.read(&file, place.handle, self.compression_of(kind))?;
+        self.checked(block, place, kind)
+    }
+
     fn read(&self, place: &Place, kind: BlockType) -> Result<Block> {
         let _busy = pulse::busy(pulse::Work::Read);
+        let _counted = self.caches.page_cache.begin_plain_read();
         let descriptors = &self.caches.descriptors;
         if let Some(file) = descriptors.access_for_table(&self.id) {
             return self.read_from(&file, place, kind);
@@ -252,12 +263,19 @@ impl Blocks {
     }
 
     fn read_from(&self, file: &File, place: &Place, kind: BlockType) -> Result<Block> {
-        let compression = match kind {
+        let block = Block::from_file(file, place.handle, self.compression_of(kind))?;
+        self.checked(block, place, kind)
+    }
+
+    fn compression_of(&self, kind: BlockType) -> CompressionType {
+        match kind {
             BlockType::Data => self.compression,
             BlockType::Index => self.index_compression,
             _ => CompressionType::None,
-        };
-        let block = Block::from_file(file, place.handle, compression)?;
+        }
+    }
+
+    fn checked(&self, block: Block, place: &Place, kind: BlockType) -> Result<Block> {
         let fits = block.header.block_type == kind
             && (self.belongs_at(block.clone(), place)? || mutant!(ForeignBlockBelieved));
         fits.then_some(block).ok_or_else(misplaced)

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::blocks::{Blocks, Caches, Cursor, Reach};
 use super::builder::MARKED;
+use super::page_cache::PageCache;
 use super::walk::Walk;
 use super::{Entries, Entry, SeqNo, archive, guard};
 use crate::Fault;
@@ -100,6 +101,7 @@ impl Folder {
             caches: Arc::new(Caches {
                 blocks: Arc::new(Cache::with_capacity_bytes(options.cache_bytes)),
                 descriptors: DescriptorTable::new(options.open_files),
+                page_cache: PageCache::new(options.page_cache_readers),
                 hits: AtomicU64::default(),
                 misses: AtomicU64::default(),
             }),
