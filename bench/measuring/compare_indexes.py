@@ -127,7 +127,8 @@ def measure_indexes(options: Namespace) -> None:
         cluster.start_nodes_and_router()
         bench, rounds = Bench(cluster, options.seconds), []
         for table, indexed in TABLES.items():
-            create(bench.router, table, None, indexed, **(STREAM if table == "stream" else {}))
+            stream: dict[str, Any] = STREAM if table == "stream" else {}
+            create(bench.router, table, None, indexed, **stream)
             fill([bench.router], table, ITEMS, nth_item)
         for number in range(1, options.rounds + 1):
             progress(f"indexes and streams, round {number}")

@@ -5,7 +5,7 @@ import json
 import random
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from typing import Any
 
@@ -45,17 +45,25 @@ def index(attribute: str) -> dict[str, object]:
     return {"IndexName": f"by-{attribute}", "KeySchema": schema, "Projection": {"ProjectionType": "ALL"}}
 
 
-def create(endpoint: Endpoint, table: str, shards: int | None, indexed: Sequence[str] = (), **more: object) -> None:
+def create(
+    endpoint: Endpoint,
+    table: str,
+    shards: int | None,
+    indexed: Sequence[str] = (),
+    *,
+    attributes: Mapping[str, str] | None = None,
+    **more: object,
+) -> None:
+    """`attributes` has the types of those that the indexes in `more` need."""
     if shards:
         more["Tags"] = [{"Key": "minidynamo:shards", "Value": str(shards)}]
     if indexed:
         more["GlobalSecondaryIndexes"] = [index(it) for it in indexed]
-    types = dict.fromkeys(["id", *indexed], "S") | {"at": "N"}
-    definitions = [{"AttributeName": name, "AttributeType": kind} for name, kind in types.items()]
-    more.setdefault("AttributeDefinitions", definitions)
+    types = {**dict.fromkeys(["id", *indexed], "S"), "at": "N", **(attributes or {})}
     endpoint.call(
         "CreateTable", TableName=table, BillingMode="PAY_PER_REQUEST",
         KeySchema=[{"AttributeName": "id", "KeyType": "HASH"}, {"AttributeName": "at", "KeyType": "RANGE"}],
+        AttributeDefinitions=[{"AttributeName": name, "AttributeType": kind} for name, kind in types.items()],
         **more,
     )
     until_active(endpoint, table)

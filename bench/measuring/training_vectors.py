@@ -47,9 +47,7 @@ def train_index(cluster: Cluster, function: str, share: float) -> None:
         "SearchSchema": [{"AttributeName": "topic", "SearchSchemaElementType": "INLINE_FILTER"}],
         "Projection": {"ProjectionType": "KEYS_ONLY"},
     }
-    types = {"id": "S", "at": "N", "topic": "N"}
-    definitions = [{"AttributeName": name, "AttributeType": kind} for name, kind in types.items()]
-    create(cluster.endpoints[0], table, 1, VectorIndexes=[index], AttributeDefinitions=definitions)
+    create(cluster.endpoints[0], table, 1, attributes={"topic": "N"}, VectorIndexes=[index])
     count = max(TOPICS, math.ceil(VECTORS * share))
     fill(cluster.endpoints, table, count, partial(document, dimensions))
     random = Random(function)

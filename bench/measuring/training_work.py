@@ -47,10 +47,8 @@ def person(number: int) -> Json:
 
 def import_items(cluster: Cluster, count: int) -> None:
     """Into a table with both kinds of index, a stream with a trigger, and point-in-time recovery."""
-    types = {"id": "S", "at": "N", "rank": "S"}
     create(
-        cluster.endpoints[0], TABLE, 2, LocalSecondaryIndexes=[LOCAL_INDEX],
-        AttributeDefinitions=[{"AttributeName": name, "AttributeType": kind} for name, kind in types.items()],
+        cluster.endpoints[0], TABLE, 2, attributes={"rank": "S"}, LocalSecondaryIndexes=[LOCAL_INDEX],
         StreamSpecification={"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"},
     )
     command(cluster, "backup", "enable", TABLE)
