@@ -77,7 +77,7 @@ pub enum Response {
         hits: Vec<Hit>,
         /// The total size of the entries that were read from the store, in bytes.
         read_bytes: u64,
-        /// How many codes in memory were scanned.
+        /// How many entries were scanned: by their codes in memory, or else in the store.
         scanned: u64,
         /// Further hits were left out because of [`Search::max_bytes`](crate::Search::max_bytes).
         is_cut: bool,

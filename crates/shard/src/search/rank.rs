@@ -85,11 +85,13 @@ impl Searching {
             };
             if !is_done {
                 self.ranking.best = Best::new(self.ranking.search.limit as usize);
+                self.ranking.scanned = 0;
                 self.rest = Some(searcher.store.view().scan(&self.range));
             }
         }
         let has_more = match &mut self.rest {
             Some(rest) => searcher.read_step(rest, |_, entry| {
+                self.ranking.scanned += 1;
                 self.ranking.offer(&entry);
             })?,
             None => false,

@@ -186,6 +186,25 @@ pub(super) fn searches_agree_with_a_search_by_hand_with_any_room() {
 }
 
 #[test]
+fn a_search_counts_its_entries_with_codes_and_without() {
+    for room in [u64::MAX, 0] {
+        let mut index = Indexed::new(1, room);
+        index.write(0..30, Some(0));
+        let search = Arc::new(search(&[0.0; 6]));
+        while !index.prepare_step(&search) {}
+        let mut searching = Searching::new(index.searcher.clone(), search).unwrap();
+        let mut answer = None;
+        while answer.is_none() {
+            answer = searching.step().unwrap();
+        }
+        assert!(
+            matches!(answer, Some(Response::Nearest { scanned: 30, .. })),
+            "{room}"
+        );
+    }
+}
+
+#[test]
 fn writes_between_the_steps_of_a_build_are_found() {
     let mut index = Indexed::new(1, u64::MAX);
     index.write(0..600, Some(0));
