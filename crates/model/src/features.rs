@@ -10,7 +10,7 @@ use bytes::Bytes;
 use items::{EncodedItem, KeySchema, View};
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::{Archive, Backups, Feed, Index, Level, TableId, Vector, codec, limits};
+use crate::{Archive, Backups, Feed, Index, IndexSource, Level, TableId, Vector, codec, limits};
 
 /// The indexes, streams and expiry of a table.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -214,6 +214,14 @@ impl Features {
             let tables = global.serving.into_iter().chain(global.building);
             tables.map(|table| (table, &global.index))
         })
+    }
+
+    /// The index whose entries are at `source` in the shards of the table `entries`.
+    pub fn index_at(&self, entries: TableId, source: IndexSource) -> Option<&Index> {
+        match source {
+            IndexSource::Local { number, .. } => self.local.get(usize::from(number)),
+            IndexSource::Items => Some(self.index_tables().find(|it| it.0 == entries)?.1),
+        }
     }
 
     /// The stream that is enabled.

@@ -54,7 +54,7 @@ pub use self::core::access::issuers::Fetcher;
 pub use self::core::access::keyring::Keyring;
 pub use self::core::access::sources::{Sources, WebPage};
 pub use self::core::access::{Access, Demands};
-pub use self::core::activity::series::TableMetrics;
+pub use self::core::activity::series::{AccessKeyMetrics, TableMetrics};
 pub use self::core::activity::slow::SlowLog;
 pub use self::core::background::encryption::BackupEncryption;
 pub use self::core::background::report::TableBackups;

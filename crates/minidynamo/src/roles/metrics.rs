@@ -321,6 +321,7 @@ fn add_router(text: &mut Exposition, metrics: &router::Metrics) {
         text.gauge(name, help, value);
     }
     add_tables(text, &metrics.tables);
+    add_access_keys(text, &metrics.access_keys);
     add_scheduler(text, &metrics.scheduler);
     add_backups(text, &metrics.backups);
     add_backup_keys(text, &metrics.backup_encryption);
@@ -436,6 +437,21 @@ fn add_tables(text: &mut Exposition, tables: &[router::TableMetrics]) {
                 units,
             );
         }
+        text.add(
+            "minidynamo_table_scanned_items_total",
+            "counter",
+            "Items that gets, queries, scans and searches have read in the table and its indexes, \
+             before any filter. Labels: `table`.",
+            &[table],
+            metrics.scanned_items,
+        );
+        text.add(
+            "minidynamo_table_returned_items_total",
+            "counter",
+            "Items that these reads have returned, or counted for `Select=COUNT`. Labels: `table`.",
+            &[table],
+            metrics.returned_items,
+        );
         text.histogram(
             "minidynamo_table_request_seconds",
             "Duration of requests for a table's items, including the wait for their turn. An item \
@@ -444,6 +460,21 @@ fn add_tables(text: &mut Exposition, tables: &[router::TableMetrics]) {
             &metrics.durations,
             metrics.total,
         );
+    }
+}
+
+fn add_access_keys(text: &mut Exposition, keys: &[router::AccessKeyMetrics]) {
+    for metrics in keys {
+        for (kind, units) in [("read", metrics.read_units), ("write", metrics.write_units)] {
+            text.add(
+                "minidynamo_access_key_capacity_units_total",
+                "counter",
+                "Capacity units that the requests of an access key have consumed, in all tables. \
+                 Labels: `access_key`, `kind` (read or write).",
+                &[("access_key", metrics.access_key.as_str()), ("kind", kind)],
+                units,
+            );
+        }
     }
 }
 

@@ -12,6 +12,7 @@ mod batches;
 mod churn;
 mod console;
 mod controls;
+mod costly_reads;
 mod deletion;
 mod dev;
 mod disks;

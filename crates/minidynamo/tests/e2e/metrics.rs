@@ -131,6 +131,10 @@ fn assert_requests_are_counted(router: &str) {
             5,
         ),
         (
+            r#"table_returned_items_total{part="router",table="people"}"#,
+            2,
+        ),
+        (
             r#"responses_total{part="router",protocol="grpc",outcome="client"}"#,
             1,
         ),

@@ -1,4 +1,4 @@
-//! Who causes a router's load: for `top`, the metrics of tables, and the log of slow requests.
+//! Who causes a router's load: for `top`, the metrics, and the log of slow requests.
 //!
 //! Tables and access keys are few, so their requests are counted exactly. That takes one lock and no
 //! allocation. Shards and partition keys are many. So only a sample of the requests goes to a
@@ -8,7 +8,7 @@
 //! |---|---|
 //! | [`nodes`] | adds what only data nodes know |
 //! | [`report`] | lists the busiest, with their names |
-//! | [`series`] | counts for the metrics of a bounded number of tables |
+//! | [`series`] | counts for the metrics of a bounded number of tables and access keys |
 //! | [`slow`] | logs slow requests |
 
 pub(crate) mod nodes;
@@ -16,6 +16,7 @@ pub(crate) mod report;
 pub(crate) mod series;
 pub(crate) mod slow;
 
+use std::ops::AddAssign;
 use std::sync::Arc;
 
 use locks::{Mutex, MutexGuard};
@@ -25,7 +26,7 @@ use model::{KeyHash, TableId};
 use rustc_hash::FxHashMap;
 use tokio::time::Instant;
 
-use self::series::{AllSeries, Series, TableMetrics};
+use self::series::{AccessKeyMetrics, Labels, OwnLabel, TableMetrics, TableSeries, Units};
 use crate::core::directory::Directory;
 use crate::core::responses::Cause;
 
@@ -46,6 +47,21 @@ pub(crate) enum Part<'a> {
     Shard(u32),
 }
 
+/// How many items a read has looked at, and how many it has kept. DynamoDB calls these numbers
+/// `ScannedCount` and `Count`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct ItemCounts {
+    pub(crate) scanned: u64,
+    pub(crate) returned: u64,
+}
+
+impl AddAssign for ItemCounts {
+    fn add_assign(&mut self, other: Self) {
+        self.scanned += other.scanned;
+        self.returned += other.returned;
+    }
+}
+
 /// See the [module](self).
 pub(crate) struct Activity {
     directory: Arc<Directory>,
@@ -57,8 +73,10 @@ pub(crate) struct Activity {
 #[derive(Default)]
 struct Counts {
     tables: FxHashMap<Arc<str>, TableCounts>,
-    access_keys: FxHashMap<String, Window<Load>>,
-    series: AllSeries,
+    /// A temporary key counts under the id of its role.
+    access_keys: FxHashMap<String, KeyCounts>,
+    table_labels: Labels<TableSeries>,
+    key_labels: Labels<Units>,
     sampler: Sampler,
     /// With this many entries in both maps, those of the past are removed.
     prune_at: usize,
@@ -67,7 +85,13 @@ struct Counts {
 #[derive(Default)]
 struct TableCounts {
     recent: Window<Load>,
-    series: Option<Box<Series>>,
+    label: OwnLabel<TableSeries>,
+}
+
+#[derive(Default)]
+struct KeyCounts {
+    recent: Window<Load>,
+    label: OwnLabel<Units>,
 }
 
 /// Of something in a table.
@@ -113,7 +137,7 @@ impl Activity {
         let mut counter = self.counter(None, Instant::now());
         let counts = &mut *counter.counts;
         let table = counts.tables.entry(table.into()).or_default();
-        let series = counts.series.of(&mut table.series, counter.slot);
+        let series = counts.table_labels.of(&mut table.label, counter.slot);
         series.count_error(cause);
     }
 
@@ -132,15 +156,19 @@ impl Activity {
         }
     }
 
-    /// Forgets deleted tables, and access keys without recent requests.
+    /// Forgets deleted tables, and access keys with neither recent requests nor a label.
     fn prune(&self, counts: &mut Counts, slot: u64) {
         let snapshot = self.directory.snapshot();
         counts.tables.retain(|name, table| {
             let exists = snapshot.by_name(name).is_some();
-            counts.series.reclaim(&mut table.series, exists, slot);
+            counts.table_labels.reclaim(&mut table.label, exists, slot);
             exists
         });
-        counts.access_keys.retain(|_, it| it.sum(slot).work > 0);
+        counts.access_keys.retain(|_, key| {
+            // A revoked key becomes idle, and frees its label in that way.
+            counts.key_labels.reclaim(&mut key.label, true, slot);
+            key.label.is_some() || key.recent.sum(slot).work > 0
+        });
         counts.prune_at = 2 * (counts.tables.len() + counts.access_keys.len());
     }
 
@@ -158,15 +186,25 @@ impl Activity {
         Some((table.id, table.shard_of(hash)?.1.number))
     }
 
-    pub(crate) fn metrics(&self) -> Vec<TableMetrics> {
+    pub(crate) fn table_metrics(&self) -> Vec<TableMetrics> {
+        let counts = self.pruned_counts();
+        let owners = counts.tables.iter().map(|(name, it)| (&**name, &it.label));
+        let all = counts.table_labels.list(owners);
+        all.iter().map(|(name, series)| series.show(name)).collect()
+    }
+
+    pub(crate) fn access_key_metrics(&self) -> Vec<AccessKeyMetrics> {
+        let counts = self.pruned_counts();
+        let keys = counts.access_keys.iter();
+        let owners = keys.map(|(id, it)| (id.as_str(), &it.label));
+        let all = counts.key_labels.list(owners);
+        all.iter().map(|(id, units)| units.show(id)).collect()
+    }
+
+    fn pruned_counts(&self) -> MutexGuard<'_, Counts> {
         let mut counts = self.counts.lock();
         self.prune(&mut counts, slot_at(self.started.elapsed()));
-        let tables = counts.tables.iter();
-        let named = tables.filter_map(|(name, table)| Some(table.series.as_ref()?.show(name)));
-        let mut all: Vec<_> = named.chain([counts.series.show_others()]).collect();
-        drop(counts);
-        all.sort_unstable_by(|a, b| a.table.cmp(&b.table));
-        all
+        counts
     }
 }
 
@@ -179,13 +217,16 @@ pub(crate) struct Counter<'a> {
 }
 
 impl Counter<'_> {
-    pub(crate) fn count(&mut self, target: Target<'_>, load: Load, units: f64) {
+    pub(crate) fn count(&mut self, target: Target<'_>, load: Load, units: f64, items: ItemCounts) {
         let (activity, counts, slot) = (self.activity, &mut *self.counts, self.slot);
-        if let Some(key) = self.key {
-            match counts.access_keys.get_mut(key) {
-                Some(recent) => *recent.at(slot) += load,
-                None => *counts.access_keys.entry(key.into()).or_default().at(slot) += load,
-            }
+        if let Some(id) = self.key {
+            let key = match counts.access_keys.get_mut(id) {
+                Some(key) => key,
+                None => counts.access_keys.entry(id.into()).or_default(),
+            };
+            *key.recent.at(slot) += load;
+            let series = counts.key_labels.of(&mut key.label, slot);
+            series.count(load, units);
         }
         let table = match counts.tables.get_mut(target.table) {
             Some(table) => table,
@@ -201,7 +242,8 @@ impl Counter<'_> {
             None => counts.tables.entry(target.table.into()).or_default(),
         };
         *table.recent.at(slot) += load;
-        counts.series.of(&mut table.series, slot).count(load, units);
+        let series = counts.table_labels.of(&mut table.label, slot);
+        series.count(load, units, items);
         if let Some(weight) = counts.sampler.weight(slot, load.work) {
             let sample = || activity.sample(target, slot, load, weight);
             MutexGuard::unlocked(&mut self.counts, sample);

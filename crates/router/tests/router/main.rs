@@ -10,6 +10,7 @@
 
 mod content;
 mod controls;
+mod costs;
 mod damage;
 mod data;
 mod direct;

@@ -102,7 +102,7 @@ impl Exposition {
         let part = (!self.part.is_empty()).then_some(("part", &*self.part));
         let labels = part.iter().chain(labels);
         let labels: Vec<_> = labels
-            .map(|(name, is)| format!("{name}=\"{is}\""))
+            .map(|(name, is)| format!("{name}=\"{}\"", escaped(is)))
             .collect();
         let labels = match labels.join(",") {
             none if none.is_empty() => none,
@@ -112,6 +112,12 @@ impl Exposition {
         // Writing to a string can't fail.
         let _ = writeln!(samples, "{name}{suffix}{labels} {value}");
     }
+}
+
+/// The value of a label, as it stands between its quotes.
+fn escaped(value: &str) -> String {
+    let value = value.replace('\\', r"\\");
+    value.replace('"', "\\\"").replace('\n', r"\n")
 }
 
 impl Display for Exposition {
@@ -131,6 +137,11 @@ impl Display for Exposition {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_value_ends_its_label_or_its_line() {
+        assert_eq!(escaped("a\\\"\nb"), r#"a\\\"\nb"#);
+    }
 
     #[test]
     fn the_samples_of_a_metric_follow_each_other_below_its_description() {

@@ -44,7 +44,17 @@ frees its label when it is deleted, or after 10 minutes without requests if anot
 
 A missing table has no label. A failed transaction is an error of each of its tables. A call of gRPC \
 with an invalid key or value is an error of none. The tables of a `TransactGetItems` share its units \
-by their numbers of items.";
+by their numbers of items.
+
+The counts of scanned and returned items include batches and PartiQL, but no transactions or \
+streams. An item that is read by its primary key counts as returned. A search scans each vector that \
+it compares.";
+
+const ACCESS_KEYS: &str = "Access keys
+
+At each router, up to 100 access keys have their id as a label. The rest share \
+`access_key=\"(other)\"`. A key frees its label after 10 minutes without requests, if another key \
+needs one. All temporary keys of a role count as `role/NAME`. Requests without a key don't count.";
 
 const TRIGGERS: &str = "Triggers
 
@@ -62,11 +72,12 @@ const SYNC: &str = "Sync
 shows no items.";
 
 /// Each section's heading and text, after the metric with which it begins in the source.
-const SECTIONS: [(&str, &str); 11] = [
+const SECTIONS: [(&str, &str); 12] = [
     ("ready", "Every process"),
     ("zookeeper_connected", "ZooKeeper sessions"),
     ("requests_total", ROUTERS),
     ("table_requests_total", TABLES),
+    ("access_key_capacity_units_total", ACCESS_KEYS),
     ("scheduler_waiting_requests", "Queues of a router"),
     ("backup_lag_seconds", "Backups"),
     ("trigger_lag_seconds", TRIGGERS),

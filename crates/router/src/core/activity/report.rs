@@ -68,8 +68,8 @@ impl Activity {
         for (name, table) in &counts.tables {
             report.tables.extend(row(name, "", table.recent.sum(slot)));
         }
-        for (id, recent) in &counts.access_keys {
-            report.access_keys.extend(row("", id, recent.sum(slot)));
+        for (id, key) in &counts.access_keys {
+            report.access_keys.extend(row("", id, key.recent.sum(slot)));
         }
     }
 

@@ -1,11 +1,16 @@
-//! Logs slow requests for items, and where their time went. It never sees an item or its key.
+//! Logs slow requests for items: how much they read, and where their time went. It never sees an
+//! item or its key.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use locks::Mutex;
+use model::{IndexSource, TableId};
 use tokio::time::Instant;
 use tracing::warn;
+
+use super::ItemCounts;
+use crate::core::directory::TableEntry;
 
 const LINES_PER_SECOND: u32 = 5;
 
@@ -51,6 +56,35 @@ impl SlowLog {
     }
 }
 
+/// An index that a request reads. It keeps its table's record, so only a slow request looks for
+/// the name.
+#[derive(Clone)]
+pub(crate) struct IndexRef {
+    pub(crate) owner: Arc<TableEntry>,
+    /// The table that has the entries.
+    pub(crate) entries: TableId,
+    /// Where in that table they are.
+    pub(crate) source: IndexSource,
+}
+
+impl IndexRef {
+    fn name(&self) -> Option<&str> {
+        let features = &self.owner.value.features;
+        Some(features.index_at(self.entries, self.source)?.name.as_str())
+    }
+}
+
+/// An operation on the database that has ended.
+#[derive(Clone, Copy)]
+pub(crate) struct Step<'a> {
+    pub(crate) begun: Instant,
+    pub(crate) ended: Instant,
+    pub(crate) is_ok: bool,
+    pub(crate) index: Option<&'a IndexRef>,
+    /// Only for a get, a page or a search that the shards have answered.
+    pub(crate) items: Option<ItemCounts>,
+}
+
 /// The times of one request. Its *steps* are its operations on the database, which may overlap.
 pub(crate) struct Trace {
     log: Arc<SlowLog>,
@@ -72,6 +106,10 @@ struct Steps {
     longest: Duration,
     /// Of the longest one. `None` if there is no such table.
     table: Option<Arc<str>>,
+    /// Of the longest one too.
+    index: Option<IndexRef>,
+    /// The sum of those that have counts.
+    items: Option<ItemCounts>,
 }
 
 impl Trace {
@@ -88,22 +126,22 @@ impl Trace {
         self.steps.lock().queued += wait;
     }
 
-    pub(crate) fn step(
-        &self,
-        table: impl FnOnce() -> Option<Arc<str>>,
-        begun: Instant,
-        now: Instant,
-        is_ok: bool,
-    ) {
+    pub(crate) fn step(&self, table: impl FnOnce() -> Option<Arc<str>>, step: Step<'_>) {
+        let Step { begun, ended, .. } = step;
         let mut steps = self.steps.lock();
-        let (first, last) = steps.span.unwrap_or((begun, now));
-        let took = now - begun;
-        steps.span = Some((first.min(begun), last.max(now)));
+        let (first, last) = steps.span.unwrap_or((begun, ended));
+        let took = ended - begun;
+        steps.span = Some((first.min(begun), last.max(ended)));
         steps.count += 1;
-        steps.failed += u32::from(!is_ok);
+        steps.failed += u32::from(!step.is_ok);
         steps.sum += took;
+        if let Some(items) = step.items {
+            *steps.items.get_or_insert_default() += items;
+        }
         if took >= steps.longest {
-            (steps.longest, steps.table) = (took, table());
+            steps.longest = took;
+            steps.table = table();
+            steps.index = step.index.cloned();
         }
     }
 
@@ -122,6 +160,7 @@ impl Trace {
         warn!(
             operation,
             table = steps.table.as_deref(),
+            index = steps.index.as_ref().and_then(IndexRef::name),
             access_key,
             total_ms = millis(now - self.arrived),
             request_ms = millis(first - self.arrived),
@@ -130,6 +169,8 @@ impl Trace {
             response_ms = millis(now - last),
             steps = steps.count,
             failed = steps.failed,
+            scanned_items = steps.items.map(|it| it.scanned),
+            returned_items = steps.items.map(|it| it.returned),
             skipped,
             request_id = request_id.and_then(|id| str::from_utf8(id).ok()),
             "slow request"
@@ -163,16 +204,28 @@ mod tests {
     }
 
     #[test]
-    fn steps_that_overlap_share_their_time() {
+    fn steps_that_overlap_share_their_time_and_add_up_their_items() {
         let begun = Instant::now();
         let trace = Trace::new(&SlowLog::new(SECOND), begun);
         for (table, seconds) in [("quick", 4), ("slow", 8)] {
             trace.queued(SECOND * seconds / 4);
-            trace.step(|| Some(table.into()), begun, begun + SECOND * seconds, true);
+            let step = Step {
+                begun,
+                ended: begun + SECOND * seconds,
+                is_ok: true,
+                index: None,
+                items: Some(ItemCounts {
+                    scanned: seconds.into(),
+                    returned: 1,
+                }),
+            };
+            trace.step(|| Some(table.into()), step);
         }
         let steps = trace.steps.lock();
         let (first, last) = steps.span.unwrap();
         assert_eq!(steps.divide(last - first), (SECOND * 2, SECOND * 6));
         assert_eq!(steps.table.as_deref(), Some("slow"));
+        let items = steps.items.unwrap();
+        assert_eq!((items.scanned, items.returned), (12, 2));
     }
 }

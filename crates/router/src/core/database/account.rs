@@ -43,6 +43,7 @@ pub(super) use self::turn::Effort;
 use super::Database;
 use super::call::{Call, PAUSE};
 use crate::core::access::limits::{Use, write_units};
+use crate::core::activity::ItemCounts;
 use crate::core::data_nodes::choice::Needs;
 use crate::core::data_nodes::run::bulk_deadline;
 use crate::core::data_nodes::unexpected_response;
@@ -148,6 +149,8 @@ struct Line<'a, T> {
     ended: Option<Instant>,
     /// The bytes that the shards have read for it. `None` unless it has succeeded.
     bytes: Option<usize>,
+    /// The items that it has read for the client. `None` unless it is a get, a page or a search.
+    items: Option<ItemCounts>,
     /// The capacity units that it has consumed.
     units: f64,
 }
@@ -361,6 +364,7 @@ impl<'a, T> Bill<'a, T> {
                 ended: admitted.is_err().then_some(begun),
                 result: admitted.err().map(Err),
                 bytes: None,
+                items: None,
                 units: 0.0,
             }
         };
@@ -409,6 +413,7 @@ impl<'a, T> Line<'a, T> {
                 subject.units(used) - subject.least_units()
             });
             self.bytes = used.bytes;
+            self.items = used.items.filter(|_| !call.is_free);
         }
         if let Some(bytes) = result
             .as_ref()

@@ -23,12 +23,13 @@ use ::dynamodb::access::Right;
 use api::{Error, Reason};
 use items::KeySchema;
 use model::limits::MAX_LIST_PAGE;
-use model::{Features, Table, TableId, TableName, Write};
+use model::{Features, IndexSource, Table, TableId, TableName, Write};
 
 use super::Database;
 use super::call::Call;
 use crate::core::access::clearance::Judged;
 use crate::core::access::limits::Use;
+use crate::core::activity::slow::IndexRef;
 use crate::core::admin::Admin;
 use crate::core::directory::{Routes, Snapshot, TableEntry, not_found};
 use crate::core::tables::list::TablePage;
@@ -54,6 +55,15 @@ impl OpenTable {
             right,
             judged,
         })
+    }
+
+    /// Its index whose entries are at `source` in the table `entries`.
+    pub(super) fn index(&self, entries: TableId, source: IndexSource) -> IndexRef {
+        IndexRef {
+            owner: Arc::clone(&self.entry),
+            entries,
+            source,
+        }
     }
 
     pub(crate) fn reference(&self) -> TableRef<'_> {

@@ -20,6 +20,7 @@ use super::account::{Attempted, Pass, Subject, Used, only};
 use super::call::Call;
 use super::gate::TableRef;
 use crate::core::access::limits::Use;
+use crate::core::activity::ItemCounts;
 use crate::core::data_nodes::unexpected_response;
 use crate::core::transaction;
 use crate::core::transaction::write::WriteFailure;
@@ -100,7 +101,15 @@ impl Database {
         }
         drop(items);
         let with_use = |(item, _): (Found, _)| {
-            let used = Used::read(size(item.as_ref()));
+            let found = u64::from(item.is_some());
+            let counts = ItemCounts {
+                scanned: found,
+                returned: found,
+            };
+            let used = Used {
+                items: Some(counts),
+                ..Used::read(size(item.as_ref()))
+            };
             (item, used)
         };
         results.into_iter().map(|it| it.map(with_use)).collect()

@@ -4,7 +4,7 @@ use api::Reason;
 use model::TableState;
 
 use super::Database;
-use crate::core::activity::series::TableMetrics;
+use crate::core::activity::series::{AccessKeyMetrics, TableMetrics};
 use crate::core::background::encryption::{self, BackupEncryption};
 use crate::core::background::report::{self, TableBackups};
 use crate::core::background::trigger_health;
@@ -23,6 +23,8 @@ pub struct Metrics {
     pub responses: Vec<ResponseMetrics>,
     /// The requests by table.
     pub tables: Vec<TableMetrics>,
+    /// The capacity units by access key.
+    pub access_keys: Vec<AccessKeyMetrics>,
     /// The queues in which requests wait for their turn.
     pub scheduler: environment::Counts,
     /// Operations that wait for data nodes' answers.
@@ -107,7 +109,8 @@ impl Database {
             oversized_shards,
             requests: self.requests.show(),
             responses: self.responses.show(),
-            tables: self.activity.metrics(),
+            tables: self.activity.table_metrics(),
+            access_keys: self.activity.access_key_metrics(),
             scheduler: self.options.environment.scheduler.counts(),
             in_flight: self.data_nodes.pool.operations(),
             request_bytes: self.memory.used(),

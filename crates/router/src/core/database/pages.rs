@@ -16,6 +16,7 @@ use super::Database;
 use super::account::{Pass, Subject, Used};
 use super::call::Call;
 use super::gate::{OpenTable, TableRef};
+use crate::core::activity::ItemCounts;
 use crate::core::admin::shards::progress_in;
 use crate::core::data_nodes::unexpected_response;
 use crate::core::directory::Routes;
@@ -41,11 +42,7 @@ impl Scanned<'_> {
         let Self::Index { owner, source, .. } = self else {
             return resume::key_in(hashes, &read.settings.schema, None);
         };
-        let features = &owner.features;
-        let index = match source {
-            IndexSource::Local { number, .. } => features.local.get(usize::from(number))?,
-            IndexSource::Items => features.index_tables().find(|it| it.0 == read.id)?.1,
-        };
+        let index = owner.features.index_at(read.id, source)?;
         resume::key_in(hashes, &owner.settings.schema, Some(index))
     }
 }
@@ -90,7 +87,8 @@ impl Database {
             self.index_page(owner, table, source, scan, consistency, pass)
                 .map_ok(with_use)
         };
-        let subject = Subject::Page(owner.value.name.as_str(), Some(table), scan, consistency);
+        let index = owner.index(table, source);
+        let subject = Subject::Page(owner.value.name.as_str(), Some(&index), scan, consistency);
         self.account(call, subject, attempt).await
     }
 
@@ -252,6 +250,13 @@ impl Database {
 
 /// The caller pays for all that was read, also for what a filter has left out.
 fn with_use(page: Page) -> (Page, Used) {
-    let used = Used::read(page.bytes as usize);
+    let items = ItemCounts {
+        scanned: page.scanned.into(),
+        returned: page.count.into(),
+    };
+    let used = Used {
+        items: Some(items),
+        ..Used::read(page.bytes as usize)
+    };
     (page, used)
 }

@@ -8,12 +8,13 @@ use api::Error;
 use environment::Held;
 use items::EncodedItem;
 use locks::Mutex;
-use model::{Consistency, Hit, KeyHash, Operation, Read, Response, Search, TableId};
+use model::{Consistency, Hit, IndexSource, KeyHash, Operation, Read, Response, Search, TableId};
 
 use super::Database;
 use super::account::{Attempted, Effort, Pass, Subject, Used};
 use super::call::Call;
 use super::gate::OpenTable;
+use crate::core::activity::ItemCounts;
 use crate::core::admin::shards::gone;
 use crate::core::data_nodes::unexpected_response;
 use crate::core::directory::Routes;
@@ -33,7 +34,8 @@ impl Database {
         entries: TableId,
         search: &Search,
     ) -> Result<Vec<Hit>, Error> {
-        let subject = Subject::Search(owner.value.name.as_str(), entries, search);
+        let index = owner.index(entries, IndexSource::Items);
+        let subject = Subject::Search(owner.value.name.as_str(), &index, search);
         let attempt = |pass| self.try_search(owner, entries, search, pass);
         let hits = self.account(call, subject, attempt).await?;
         hits.ok_or_else(too_large)
@@ -62,7 +64,12 @@ impl Database {
         let (effort, bytes) = (effort.into_inner(), size(&hits));
         let fits = !effort.is_cut && bytes <= search.max_bytes as usize;
         let read = effort.read_bytes as usize;
+        let items = ItemCounts {
+            scanned: effort.scanned,
+            returned: if fits { hits.len() as u64 } else { 0 },
+        };
         let used = Used {
+            items: Some(items),
             bytes: fits.then_some(read),
             more_units: units::read(read, Consistency::Eventual),
             more_work: effort.cost(search),

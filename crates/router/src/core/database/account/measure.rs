@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use super::{Bill, Line, Subject};
 use crate::core::access::limits::write_units;
+use crate::core::activity::slow::Step;
 use crate::core::activity::{Counter, Part, Target};
 
 impl<T> Drop for Bill<'_, T> {
@@ -28,7 +29,14 @@ impl<T> Drop for Bill<'_, T> {
             }
             if let Some(trace) = &visit.trace {
                 let table = || counter.shared_name(line.subject.table());
-                trace.step(table, self.begun, ended, line.bytes.is_some());
+                let step = Step {
+                    begun: self.begun,
+                    ended,
+                    is_ok: line.bytes.is_some(),
+                    index: line.subject.index(),
+                    items: line.items,
+                };
+                trace.step(table, step);
             }
         }
     }
@@ -38,27 +46,26 @@ fn count<T>(counter: &mut Counter<'_>, line: &Line<'_, T>, took: Duration) {
     let Line { subject, units, .. } = *line;
     let table = subject.table();
     let read = line.bytes;
+    let items = line.items.unwrap_or_default();
     let written = |write: &Write| load_of(Load::write, read.map(|_| write.sent_bytes()), took);
-    let (entries, part) = match subject {
-        Subject::Get(_, key, _) => (None, Part::PartitionKey(&key.partition)),
-        Subject::Page(_, entries, scan, _) => (entries, start(scan)),
-        Subject::Search(_, entries, search) => {
+    let part = match subject {
+        Subject::Get(_, key, _) => Part::PartitionKey(&key.partition),
+        Subject::Page(_, _, scan, _) => start(scan),
+        Subject::Search(_, _, search) => {
             // A search of all shards counts for a random one, so each gets its part of the load.
             let any = || Part::Hash(KeyHash(rand::random()));
             let partition = search.partition.as_deref();
-            (
-                Some(entries),
-                partition.map_or_else(any, Part::PartitionKey),
-            )
+            partition.map_or_else(any, Part::PartitionKey)
         }
-        Subject::Changes(_, shard, _) => (None, Part::Shard(shard)),
+        Subject::Changes(_, shard, _) => Part::Shard(shard),
         Subject::Write(_, write) => {
-            return counter.count(item(table, &write.key), written(write), units);
+            return counter.count(item(table, &write.key), written(write), units, items);
         }
         Subject::TransactGet(keys) => {
             for (table, key) in keys {
                 let load = load_of(Load::read, read.map(|bytes| bytes / keys.len()), took);
-                counter.count(item(table.name(), key), load, units / keys.len() as f64);
+                let share = units / keys.len() as f64;
+                counter.count(item(table.name(), key), load, share, items);
             }
             return;
         }
@@ -66,17 +73,17 @@ fn count<T>(counter: &mut Counter<'_>, line: &Line<'_, T>, took: Duration) {
             let sent: f64 = writes.iter().map(|it| write_units(&it.1)).sum();
             for (table, write) in writes {
                 let share = units * write_units(write) / sent;
-                counter.count(item(table.name(), &write.key), written(write), share);
+                counter.count(item(table.name(), &write.key), written(write), share, items);
             }
             return;
         }
     };
     let target = Target {
         table,
-        entries,
+        entries: subject.index().map(|it| it.entries),
         part,
     };
-    counter.count(target, load_of(Load::read, read, took), units);
+    counter.count(target, load_of(Load::read, read, took), units, items);
 }
 
 fn item<'a>(table: &'a str, key: &'a Key) -> Target<'a> {

@@ -2,9 +2,11 @@
 
 use ::dynamodb::units;
 use api::{Error, Reason};
-use model::{Action, Consistency, Key, Response, Scan, Search, Table, TableId, Write};
+use model::{Action, Consistency, Key, Response, Scan, Search, Table, Write};
 
 use crate::core::access::limits::{Use, write_units};
+use crate::core::activity::ItemCounts;
+use crate::core::activity::slow::IndexRef;
 use crate::core::database::gate::TableRef;
 use crate::core::metrics::Kind;
 
@@ -13,9 +15,9 @@ use crate::core::metrics::Kind;
 pub(crate) enum Subject<'a> {
     Get(TableRef<'a>, &'a Key, Consistency),
     Write(TableRef<'a>, &'a Write),
-    /// For an index, with the table that has its entries.
-    Page(&'a str, Option<TableId>, &'a Scan, Consistency),
-    Search(&'a str, TableId, &'a Search),
+    /// Of a table, or of one of its indexes.
+    Page(&'a str, Option<&'a IndexRef>, &'a Scan, Consistency),
+    Search(&'a str, &'a IndexRef, &'a Search),
     /// With the number of the stream's shard.
     Changes(&'a str, u32, Consistency),
     TransactGet(&'a [(TableRef<'a>, Key)]),
@@ -30,6 +32,8 @@ pub(crate) struct Used {
     pub(crate) bytes: Option<usize>,
     /// The size of a read's answer, or of the written item if the response tells it.
     pub(crate) item_bytes: Option<usize>,
+    /// Only for a get, a page or a search.
+    pub(crate) items: Option<ItemCounts>,
     /// The key's units beyond those that the bytes explain.
     pub(crate) more_units: f64,
     /// The same for the turn's cost.
@@ -74,6 +78,15 @@ impl<'a> Subject<'a> {
             Self::Page(table, ..) | Self::Search(table, ..) | Self::Changes(table, ..) => table,
             Self::TransactGet(keys) => keys.first().map_or("", |it| it.0.name()),
             Self::TransactWrite(writes, _) => writes.first().map_or("", |it| it.0.name()),
+        }
+    }
+
+    /// The index that it reads.
+    pub(super) fn index(self) -> Option<&'a IndexRef> {
+        match self {
+            Self::Page(_, index, ..) => index,
+            Self::Search(_, index, _) => Some(index),
+            _ => None,
         }
     }
 
