@@ -19,7 +19,7 @@ access:
   # Each is YAML, or a text of JSON. Keys in keys.toml can name these files too.
   files: {}
   # By name, like `shop: {policies: [shop.json], revoke_on_trust_change: false, trust: shop-trust.json}`.
-  # A role also takes rights, tables, tags, read_units and write_units.
+  # A role also takes rights, tables, tags, read_units, write_units, tenant_tag, tenant_read_units and tenant_write_units.
   roles: {}
   # Like `{url: "https://kubernetes.default.svc.cluster.local", audiences: [minidynamo]}`. It also takes use_azp.
   # `keys` may name a file or an address. Servers get a token of Kubernetes only if they need it to fetch its keys.

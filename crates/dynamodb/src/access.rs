@@ -67,6 +67,18 @@ pub struct AccessKey {
     policies: Option<Policies>,
     tags: BTreeMap<String, String>,
     expires: Option<u64>,
+    tenancy: Option<Tenancy>,
+}
+
+/// How a role tells its tenants apart, and the limits of each one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Tenancy {
+    /// The name of a session tag. Each of its values is a *tenant*.
+    pub tag: String,
+    /// The capacity units that each tenant may read in a second. `None`: any number.
+    pub read_units: Option<NonZeroU32>,
+    /// The same for writes.
+    pub write_units: Option<NonZeroU32>,
 }
 
 /// Rights that a caller can get for a time, with a temporary key.
@@ -353,6 +365,11 @@ impl AccessKey {
     /// The capacity units that it may read, and write, in a second. `None`: any number.
     pub fn limits(&self) -> [Option<NonZeroU32>; 2] {
         [self.read_units, self.write_units]
+    }
+
+    /// Only the key of a role with `tenant_tag` has one.
+    pub fn tenancy(&self) -> Option<&Tenancy> {
+        self.tenancy.as_ref()
     }
 
     /// Whether the key has this right, for this table if the operation is about one. Policies do

@@ -23,6 +23,7 @@ mod trust;
 mod web_token;
 mod xml;
 
+pub(crate) use form::is_tag_character;
 pub use form::{Action, Assume, Form};
 pub use key_set::{KUBERNETES_HOSTS, KUBERNETES_KEYS_PATH, KeySet, Location, discovered};
 pub use session::{Credentials, Opened, Session};

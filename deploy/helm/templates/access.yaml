@@ -13,10 +13,10 @@ data:
 
     [[role]]
     name = {{ toJson $name }}
-    {{- range $field, $value := pick $role "rights" "tables" "policies" "revoke_on_trust_change" }}
+    {{- range $field, $value := pick $role "rights" "tables" "policies" "revoke_on_trust_change" "tenant_tag" }}
     {{ $field }} = {{ toJson $value }}
     {{- end }}
-    {{- range $field, $units := pick $role "read_units" "write_units" }}
+    {{- range $field, $units := pick $role "read_units" "write_units" "tenant_read_units" "tenant_write_units" }}
     {{ $field }} = {{ int64 $units }}
     {{- end }}
     {{- range $tag, $value := $role.tags }}

@@ -13,7 +13,8 @@ access:
     jwks.json: {keys: []}
   roles:
     "7": {policies: [1.json], tags: {a.b: "ü \"1\" \\ <&> #"}, read_units: 10000000, trust: trust.json}
-    plain: {revoke_on_trust_change: false, rights: write, tables: ["shop-*"], trust: trust.json}
+    plain: {revoke_on_trust_change: false, rights: write, tables: ["shop-*"], trust: trust.json,
+      tenant_tag: shop, tenant_read_units: 2000000, tenant_write_units: 5}
   issuers:
     - {url: "https://login.example", keys: jwks.json, use_azp: true, audiences: ["1"]}
     - {url: "https://kubernetes.default.svc", audiences: [minidynamo]}

@@ -122,6 +122,7 @@ def test_policies_roles_and_issuers_become_files_beside_the_keys():
         "role": [
             {"name": "7", "policies": ["1.json"], "tags": tags, "read_units": 10_000_000, "trust": "trust.json"},
             {"name": "plain", "revoke_on_trust_change": False,
+             "tenant_tag": "shop", "tenant_read_units": 2_000_000, "tenant_write_units": 5,
              "rights": "write", "tables": ["shop-*"], "trust": "trust.json"},
         ],
         "issuer": [

@@ -8,6 +8,8 @@ use serde::{Deserialize, Deserializer, de};
 use toml::Value;
 use toml::value::{Datetime, Offset};
 
+use crate::sts::is_tag_character;
+
 /// Whoever has a temporary key can test guesses of the secret that sealed it.
 const MIN_TOKEN_SECRET_BYTES: usize = 16;
 const MAX_ROLE_NAME_BYTES: usize = 64;
@@ -134,6 +136,19 @@ pub(super) fn tags<'de, D: Deserializer<'de>>(
             })
     };
     checked(deserializer, is_valid, rule)
+}
+
+/// With a name that no session can have, all tenants would share one rate.
+pub(super) fn tenant_tag<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<String>, D::Error> {
+    let rule = "`tenant_tag` must be only the name of a session tag, such as \"tenant\"";
+    let is_valid = |name: &String| {
+        (1..=MAX_TAG_NAME_CHARS).contains(&name.chars().count())
+            && name.chars().all(is_tag_character)
+            && !name.to_lowercase().starts_with("aws:")
+    };
+    checked(deserializer, is_valid, rule).map(Some)
 }
 
 pub(super) fn expires<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {

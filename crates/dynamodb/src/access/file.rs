@@ -69,6 +69,10 @@ pub(super) struct RoleEntry {
     pub(super) policies: Option<Vec<String>>,
     #[serde(default, deserialize_with = "fields::tags")]
     pub(super) tags: BTreeMap<String, String>,
+    #[serde(default, deserialize_with = "fields::tenant_tag")]
+    pub(super) tenant_tag: Option<String>,
+    pub(super) tenant_read_units: Option<NonZeroU32>,
+    pub(super) tenant_write_units: Option<NonZeroU32>,
     pub(super) revoke_on_trust_change: Option<bool>,
     #[serde(deserialize_with = "fields::trust")]
     pub(super) trust: String,
@@ -132,6 +136,14 @@ impl File {
                 role.policies.is_some(),
                 role.tables.is_some(),
             )?;
+            let limits_tenants =
+                role.tenant_read_units.is_some() || role.tenant_write_units.is_some();
+            if limits_tenants && role.tenant_tag.is_none() {
+                return Err(format!(
+                    "{who} limits each tenant, but can't tell them apart: name their session tag \
+                     in `tenant_tag`"
+                ));
+            }
         }
         check_unique("roles have the name", roles.iter().map(|it| &it.name))?;
         check_unique("issuers have the url", issuers.iter().map(|it| &it.url))

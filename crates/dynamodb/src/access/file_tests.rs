@@ -235,6 +235,30 @@ fn mistakes_are_named_and_secrets_are_not() {
 }
 
 #[test]
+fn limits_of_tenants_need_the_name_of_a_session_tag() {
+    let with = |fields: &str| load(&FILE.replace("read_units = 10", fields));
+    let keys = with("tenant_tag = 'Shop'\ntenant_write_units = 5").unwrap();
+    let expected = Tenancy {
+        tag: "Shop".to_owned(),
+        read_units: None,
+        write_units: NonZeroU32::new(5),
+    };
+    assert_eq!(keys.role("tenant").unwrap().key.tenancy(), Some(&expected));
+    for (fields, expected) in [
+        ("tenant_read_units = 5", "the role `tenant` limits each"),
+        ("tenant_write_units = 5", "in `tenant_tag`"),
+        ("tenant_read_units = 0\ntenant_tag = 'a'", "line 21: "),
+        ("tenant_tag = ''", "line 21: `tenant_tag` must"),
+        ("tenant_tag = ['a']", "`tenant_tag` must"),
+        ("tenant_tag = '${a}'", "`tenant_tag` must"),
+        ("tenant_tag = 'aws:PrincipalTag/a'", "`tenant_tag` must"),
+    ] {
+        let error = with(fields).unwrap_err();
+        assert!(error.contains(expected), "{fields}: {error}");
+    }
+}
+
+#[test]
 fn each_caller_has_its_own_identities() {
     let scope = Scope::default();
     let session = |name, tenant: &str, subject: &str| {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use policy::{Kind, Policies, Policy, Scope};
 
 use super::file::{self, File, Included, IssuerEntry, KeyEntry, RoleEntry};
-use super::{AccessKey, AccessKeys, Issuer, IssuerKeys, Role, fields};
+use super::{AccessKey, AccessKeys, Issuer, IssuerKeys, Role, Tenancy, fields};
 use crate::sts::KeySet;
 
 /// The path that stands for the file of access keys itself. No other file can have it.
@@ -125,12 +125,18 @@ impl Loader<'_> {
             policies: None,
             tags: entry.tags,
             expires: entry.expires,
+            tenancy: None,
         };
         self.with_policies(&who, key)
     }
 
     fn role(&mut self, entry: RoleEntry) -> Option<Role> {
         let who = format!("the role `{}`", entry.name);
+        let tenancy = entry.tenant_tag.map(|tag| Tenancy {
+            tag,
+            read_units: entry.tenant_read_units,
+            write_units: entry.tenant_write_units,
+        });
         let key = AccessKey {
             id: format!("role/{}", entry.name),
             rights: entry.rights,
@@ -139,6 +145,7 @@ impl Loader<'_> {
             write_units: entry.write_units,
             policy_files: entry.policies.unwrap_or_default(),
             tags: entry.tags,
+            tenancy,
             ..AccessKey::default()
         };
         let key = self.with_policies(&who, key);

@@ -86,7 +86,7 @@ impl Principal {
             context.set_all(name, values.clone());
         }
         for (name, value) in tags {
-            context.set(&format!("aws:PrincipalTag/{name}"), value.as_str());
+            context.set(&tag_key(name), value.as_str());
         }
         context.set("aws:PrincipalAccount", scope.account());
         context.set("aws:ResourceAccount", scope.account());
@@ -107,6 +107,11 @@ impl Principal {
         }
     }
 
+    /// The value of a tag, as policies see it. The case of its name does not matter.
+    pub fn tag(&self, name: &str) -> Option<&str> {
+        Some(self.context.get(&tag_key(name))?.first()?.as_str())
+    }
+
     /// Makes the identity of a write or of a token this caller's own. Another caller who sends the
     /// same `id` gets another result, and so never sees this caller's remembered answer.
     pub fn own(&self, id: &[u8]) -> u128 {
@@ -122,4 +127,9 @@ impl Principal {
         let bytes = hash.as_ref().iter().take(size_of::<u128>());
         bytes.fold(0, |number, byte| (number << 8) | u128::from(*byte))
     }
+}
+
+/// The condition key of a principal's tag.
+fn tag_key(name: &str) -> String {
+    format!("aws:PrincipalTag/{name}")
 }

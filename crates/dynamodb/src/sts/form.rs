@@ -209,20 +209,22 @@ impl Form {
     }
 }
 
+/// Whether the name and the value of a session's tag may have this character.
+pub(crate) fn is_tag_character(it: char) -> bool {
+    it.is_alphanumeric() || it.is_whitespace() && !it.is_control() || "_.:/=+-@".contains(it)
+}
+
 /// The tags of a session, from a form or a web token.
 pub(super) fn checked_tags(tags: Vec<(String, String)>) -> Result<BTreeMap<String, String>, Fault> {
     if tags.len() > MAX_TAGS {
         let rule = format!("Member must have length less than or equal to {MAX_TAGS}");
         return Err(broken("Tags", &rule));
     }
-    let is_allowed = |it: char| {
-        it.is_alphanumeric() || it.is_whitespace() && !it.is_control() || "_.:/=+-@".contains(it)
-    };
     let mut seen = BTreeSet::new();
     for (key, value) in &tags {
         check_length("Tags.Key", key, 1..=128)?;
         check_length("Tags.Value", value, 0..=256)?;
-        if !key.chars().chain(value.chars()).all(is_allowed) {
+        if !key.chars().chain(value.chars()).all(is_tag_character) {
             let rule = "Member must consist of letters, digits, blanks and _.:/=+-@";
             return Err(broken("Tags", rule));
         }

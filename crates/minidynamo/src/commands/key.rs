@@ -360,6 +360,11 @@ fn described(key: &AccessKey) -> serde_json::Value {
     if let Some(seconds) = key.expires() {
         described["expires"] = utc(seconds).into();
     }
+    if let Some(tenancy) = key.tenancy() {
+        described["tenant_tag"] = json!(tenancy.tag);
+        described["tenant_read_units"] = json!(tenancy.read_units);
+        described["tenant_write_units"] = json!(tenancy.write_units);
+    }
     described
 }
 
@@ -413,6 +418,19 @@ mod tests {
         ]});
         let shown: serde_json::Value = serde_json::from_str(&listed(&text, true)).unwrap();
         assert_eq!(shown, expected);
+    }
+
+    #[test]
+    fn a_list_has_the_limits_of_tenants() {
+        let role = "[[role]]\nname = 'app'\nrights = 'read'\ntenant_tag = 'shop'\n\
+                    tenant_read_units = 100\ntrust = 't.json'";
+        let text = format!("token_secret = '0123456789abcdef'\n{}{role}", first_file());
+        let keys = AccessKeys::parse(&text).unwrap();
+        assert!(list(&keys, false).contains("tag=shop,read=100"));
+        let shown: serde_json::Value = serde_json::from_str(&list(&keys, true)).unwrap();
+        let role = &shown["roles"][0];
+        assert_eq!(role["tenant_tag"], "shop");
+        assert_eq!(role["tenant_read_units"], 100);
     }
 
     #[test]

@@ -1,5 +1,5 @@
 use api::v1::{ListTablesResponse, TableState, TableSummary};
-use dynamodb::access::{AccessKey, AccessKeys, Right};
+use dynamodb::access::{AccessKey, AccessKeys, Right, Tenancy};
 
 use super::table::{self, Column, cell};
 use super::units;
@@ -31,7 +31,7 @@ pub fn tables(list: &ListTablesResponse) -> String {
     super::outdated(&list.outdated) + &table::render(&shown)
 }
 
-/// One line per access key and role. The last three columns appear only if one of them has a value.
+/// One line per access key and role. The last four columns appear only if one of them has a value.
 pub(crate) fn keys(keys: &AccessKeys) -> String {
     let roles = keys.roles().map(|role| &role.key);
     let all: Vec<_> = keys.iter().chain(roles).collect();
@@ -47,7 +47,7 @@ pub(crate) fn keys(keys: &AccessKeys) -> String {
         Column::Number("WRITE UNITS"),
     ];
     if has_details {
-        columns.extend(["POLICIES", "TAGS", "EXPIRES"].map(Column::Text));
+        columns.extend(["POLICIES", "TAGS", "EXPIRES", "TENANTS"].map(Column::Text));
     }
     let mut shown = table::new(&columns);
     for key in all {
@@ -69,15 +69,24 @@ pub(crate) fn keys(keys: &AccessKeys) -> String {
     table::render(&shown)
 }
 
-/// A key's policies, tags and end.
-fn details(key: &AccessKey) -> [String; 3] {
+/// A key's policies, tags and end, and a role's tenants.
+fn details(key: &AccessKey) -> [String; 4] {
     let tags = key.tags().iter().map(|(name, it)| format!("{name}={it}"));
     let end = key.expires().map(|seconds| units::time(seconds * 1000));
     [
         key.policy_files().join(","),
         tags.collect::<Vec<_>>().join(","),
         end.unwrap_or_default(),
+        key.tenancy().map_or_default(tenants),
     ]
+}
+
+/// Like `tag=shop,read=100`.
+fn tenants(tenancy: &Tenancy) -> String {
+    let mut parts = vec![format!("tag={}", tenancy.tag)];
+    parts.extend(tenancy.read_units.map(|it| format!("read={it}")));
+    parts.extend(tenancy.write_units.map(|it| format!("write={it}")));
+    parts.join(",")
 }
 
 pub(super) fn state(state: TableState) -> &'static str {
