@@ -12,7 +12,7 @@
 //! | [`admin`] | holds the handles that administration and background work need |
 //! | [`visit`] | holds the access key of one operation, and what the audit log says about it |
 //! | [`options`] | says how the router is set up |
-//! | [`activity`] | finds the busiest tables, shards and keys, and logs slow requests |
+//! | [`activity`] | finds the busiest tables, shards, keys and tenants, and logs slow requests |
 //! | [`placement`] | chooses the nodes for a new table's shards |
 //! | [`serving`] | finds out whether the router is cut off from the data nodes |
 //! | [`data_nodes`] | chooses the replica for an operation and determines the operation's outcome |

@@ -2991,6 +2991,12 @@ catalogue! {
         needs: "an operation that costs more than a second's units",
         caught_by: Test("router"),
     }
+    ForgottenTenantBursts "forgotten-tenant-bursts" {
+        mistake: "A tenant whose bucket a router has forgotten returns to a full one.",
+        violates: "limits hold",
+        needs: "more busy tenants than a role remembers",
+        caught_by: Test("router"),
+    }
     DecisionThrottled "decision-throttled" {
         mistake: "A transaction's key is checked for debt again after the transaction is decided.",
         violates: "limits hold; what was reported as not applied is not seen",

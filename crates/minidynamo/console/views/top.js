@@ -8,17 +8,19 @@ import { address } from "../page.js";
 /**
  * @typedef {{table?: string, index?: string, access_key?: string, shard?: number, partition_key?: string,
  *   key_type?: string, work_per_second: number, reads_per_second: number, writes_per_second: number,
- *   failures_per_second: number, bytes_per_second: number, mean_millis: number, leader?: string}} Row
+ *   failures_per_second: number, bytes_per_second: number, mean_millis: number, leader?: string,
+ *   role?: string, tenant?: string}} Row
  * @typedef {{address: string, work_per_second: number, reads_per_second: number, writes_per_second: number,
  *   bytes_per_second: number, times_mean: number}} NodeRow
  * @typedef {{routers: number, notices: string[], tables: Row[], access_keys: Row[], shards: Row[], partition_keys: Row[],
- *   nodes: NodeRow[]}} Top
+ *   nodes: NodeRow[], tenants: Row[]}} Top
  */
 
 const FIGURES = ["Work", "Reads", "Writes", "Failed", "Data", "Mean time"].map((number) => ({ number }));
 
 /** @param {Row} row */
-function name({ table, index, access_key, shard, partition_key, key_type, leader }) {
+function name({ table, index, access_key, shard, partition_key, key_type, leader, role, tenant }) {
+  if (role) return [h("span", { class: "value", title: tenant }, tenant || "(none)"), h("small", {}, ` of role ${role}`)];
   if (!table) return [access_key];
   const place = [h("a", { href: address(["tables", table]) }, table), index && ` / ${index}`];
   if (shard !== undefined) return [`Shard ${shard}`, h("small", {}, " of ", place, leader && `, led by ${leader}`)];
@@ -83,6 +85,7 @@ export function topView(page) {
       total === 0 && empty("No requests", "The busiest tables, shards and keys appear here while clients read or write items."),
       list("Table", top.tables, total, "Work: 1 for each 4 KiB read or 1 KiB put"),
       list("Access key", top.access_keys, total),
+      list("Tenant", top.tenants, total, "Estimated from samples"),
       list("Partition key", top.partition_keys, total, "Estimated from samples"),
       list("Shard", top.shards, total, "Estimated from samples"),
       nodes(top.nodes),

@@ -9,6 +9,8 @@ use super::units;
 
 /// Longer names lose their middle, because keys often differ only at one end.
 const NAME_CHARACTERS: usize = 37;
+/// Stands for a role's sessions without a tenant. No session tag can have this value.
+const NO_TENANT: &str = "(none)";
 
 /// A headline, the processes that are left out, and up to `most` rows of each list. `wide` shows all
 /// columns and whole names.
@@ -28,6 +30,7 @@ pub fn lists(top: &TopResponse, most: usize, wide: bool) -> String {
     for (names, rows) in [
         (&["TABLE"][..], &top.tables),
         (&["ACCESS KEY"], &top.access_keys),
+        (&["TENANT", "ROLE"], &top.tenants),
         (&["SHARD", "TABLE"], &top.shards),
         (&["PARTITION KEY", "TABLE"], &top.partition_keys),
     ] {
@@ -73,11 +76,7 @@ fn list(names: &[&'static str], rows: &[TopRow], wide: bool) -> String {
     columns.extend(has_leaders.then_some(Column::Text("LEADER")));
     let mut shown = table::new(&columns);
     for row in rows {
-        let table = match &*row.index {
-            "" => row.table.clone(),
-            index => format!("{}/{index}", row.table),
-        };
-        let names = [&row.name, &table].into_iter().filter(|it| !it.is_empty());
+        let names = names_of(row).into_iter().filter(|it| !it.is_empty());
         let figures = [
             figure(row.work_per_second),
             figure(row.reads_per_second),
@@ -86,7 +85,7 @@ fn list(names: &[&'static str], rows: &[TopRow], wide: bool) -> String {
             figure(row.mean_millis),
             units::bytes(row.bytes_per_second as u64),
         ];
-        let names = names.map(|name| one_line(name, wide));
+        let names = names.map(|name| one_line(&name, wide));
         let leader = has_leaders.then(|| match &*row.leader {
             "" => "-".to_owned(),
             address => one_line(address, true),
@@ -95,6 +94,22 @@ fn list(names: &[&'static str], rows: &[TopRow], wide: bool) -> String {
         shown.add_row(cells.map(cell));
     }
     table::render(&shown)
+}
+
+/// A row's own name, and that of its table or role. What does not apply is empty.
+fn names_of(row: &TopRow) -> [String; 2] {
+    if !row.role.is_empty() {
+        let tenant = match &*row.name {
+            "" => NO_TENANT,
+            value => value,
+        };
+        return [tenant.to_owned(), row.role.clone()];
+    }
+    let table = match &*row.index {
+        "" => row.table.clone(),
+        index => format!("{}/{index}", row.table),
+    };
+    [row.name.clone(), table]
 }
 
 fn figure(value: f64) -> String {
@@ -145,6 +160,28 @@ mod tests {
         let lines: Vec<_> = text.lines().map(words).collect();
         assert_eq!(lines[3], "3 people 0 0 0 0 0 a:7500");
         assert_eq!(lines[6], "a:7500 50 0 0 0 B 2.50");
+    }
+
+    #[test]
+    fn a_tenant_stands_beside_its_role_in_one_line() {
+        let row = |name: &str| TopRow {
+            name: name.to_owned(),
+            role: "app".to_owned(),
+            ..TopRow::default()
+        };
+        let top = TopResponse {
+            tenants: vec![row("a\n\x1b[0m"), row("")],
+            ..TopResponse::default()
+        };
+        let text = lists(&top, 2, false);
+        let names = |line: &str| {
+            line.split_whitespace()
+                .take(2)
+                .collect::<Vec<_>>()
+                .join(" ")
+        };
+        let lines: Vec<_> = text.lines().skip(2).map(names).collect();
+        assert_eq!(lines, ["TENANT ROLE", r"a\n\u{1b}[0m app", "(none) app"]);
     }
 
     #[test]

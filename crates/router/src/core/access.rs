@@ -9,6 +9,8 @@
 //! | [`keyring`] | holds the access keys, which can change while the router runs |
 //! | [`issuers`] | holds the public keys of the issuers of web tokens |
 //! | [`limits`] | limits the rate of a key |
+//! | [`tenants`] | limits the rate of each tenant of a role |
+//! | [`rates`] | joins both limits for a caller |
 //! | [`audit`] | writes the audit log |
 //! | [`sources`] | keeps foreign web pages from a server without keys |
 //! | [`insecure`] | counts the clients that only `--insecure-listen` lets in |
@@ -19,7 +21,9 @@ pub(crate) mod insecure;
 pub(crate) mod issuers;
 pub(crate) mod keyring;
 pub(crate) mod limits;
+pub(crate) mod rates;
 pub(crate) mod sources;
+pub(crate) mod tenants;
 
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 //! Who causes a router's load: for `top`, the metrics, and the log of slow requests.
 //!
 //! Tables and access keys are few, so their requests are counted exactly. That takes one lock and no
-//! allocation. Shards and partition keys are many. So only a sample of the requests goes to a
-//! sketch, which keeps the busiest. No task or timer runs for any of this.
+//! allocation. Shards, partition keys and tenants are many. So only a sample of the requests goes
+//! to a sketch, which keeps the busiest. No task or timer runs for any of this.
 //!
 //! | part | does |
 //! |---|---|
@@ -25,8 +25,10 @@ use meter::{Load, Sampler, Window};
 use model::{KeyHash, TableId};
 use rustc_hash::FxHashMap;
 use tokio::time::Instant;
+use xxhash_rust::xxh3::xxh3_64;
 
 use self::series::{AccessKeyMetrics, Labels, OwnLabel, TableMetrics, TableSeries, Units};
+use crate::core::access::tenants::Tenant;
 use crate::core::directory::Directory;
 use crate::core::responses::Cause;
 
@@ -103,6 +105,8 @@ struct Sketches {
     shards: Sketch,
     /// By hash.
     partition_keys: Sketch,
+    /// By hash.
+    tenants: meter::Sketch<u64, 256>,
 }
 
 impl Activity {
@@ -116,7 +120,12 @@ impl Activity {
     }
 
     /// For the operations of a request that has ended `now`.
-    pub(crate) fn counter<'a>(&'a self, key: Option<&'a str>, now: Instant) -> Counter<'a> {
+    pub(crate) fn counter<'a>(
+        &'a self,
+        key: Option<&'a str>,
+        tenant: Option<&'a Tenant>,
+        now: Instant,
+    ) -> Counter<'a> {
         let (slot, mut counts) = (slot_at(now - self.started), self.counts.lock());
         if counts.tables.len() + counts.access_keys.len() > counts.prune_at {
             self.prune(&mut counts, slot);
@@ -125,6 +134,7 @@ impl Activity {
             activity: self,
             counts,
             key,
+            tenant,
             slot,
         }
     }
@@ -134,14 +144,21 @@ impl Activity {
         if self.directory.snapshot().by_name(table).is_none() {
             return;
         }
-        let mut counter = self.counter(None, Instant::now());
+        let mut counter = self.counter(None, None, Instant::now());
         let counts = &mut *counter.counts;
         let table = counts.tables.entry(table.into()).or_default();
         let series = counts.table_labels.of(&mut table.label, counter.slot);
         series.count_error(cause);
     }
 
-    fn sample(&self, target: Target<'_>, slot: u64, load: Load, weight: u64) {
+    fn sample(
+        &self,
+        target: Target<'_>,
+        tenant: Option<&Tenant>,
+        slot: u64,
+        load: Load,
+        weight: u64,
+    ) {
         let Some((table, shard)) = self.shard_of(target) else {
             return;
         };
@@ -153,6 +170,9 @@ impl Activity {
         if let Part::PartitionKey(key) = target.part {
             let id = (table, KeyHash::of(key).0);
             sketches.partition_keys.add(id, key, load, weight);
+        }
+        if let Some(name) = tenant.map(Tenant::as_bytes) {
+            sketches.tenants.add(xxh3_64(name), name, load, weight);
         }
     }
 
@@ -213,6 +233,7 @@ pub(crate) struct Counter<'a> {
     activity: &'a Activity,
     counts: MutexGuard<'a, Counts>,
     key: Option<&'a str>,
+    tenant: Option<&'a Tenant>,
     slot: u64,
 }
 
@@ -245,7 +266,8 @@ impl Counter<'_> {
         let series = counts.table_labels.of(&mut table.label, slot);
         series.count(load, units, items);
         if let Some(weight) = counts.sampler.weight(slot, load.work) {
-            let sample = || activity.sample(target, slot, load, weight);
+            let tenant = self.tenant;
+            let sample = || activity.sample(target, tenant, slot, load, weight);
             MutexGuard::unlocked(&mut self.counts, sample);
         }
     }

@@ -16,7 +16,9 @@ use tokio::time::Instant;
 use crate::core::access::audit::{AuditLog, Entry, Outcome, cut};
 use crate::core::access::clearance::{Clearance, Judged};
 use crate::core::access::keyring::Grant;
-use crate::core::access::limits::{Bucket, Use};
+use crate::core::access::limits::Use;
+use crate::core::access::rates::Rate;
+use crate::core::access::tenants::Tenant;
 use crate::core::activity::slow::{HttpRequestId, Trace};
 use crate::core::options::Options;
 use crate::core::responses::{Failed, FailedSteps};
@@ -226,6 +228,11 @@ impl Visit {
         self.grant.as_ref().map(|grant| grant.key.id())
     }
 
+    /// Only for a session of a role with `tenant_tag`.
+    pub(crate) fn tenant(&self) -> Option<&Tenant> {
+        self.grant.as_ref()?.tenant.as_ref()
+    }
+
     pub(crate) fn principal(&self) -> Option<&Principal> {
         self.grant.as_ref().map(|grant| &grant.principal)
     }
@@ -319,24 +326,18 @@ impl Visit {
         Err(Error::new(Reason::PermissionDenied, message))
     }
 
-    pub(crate) fn bucket(&self, of: Use) -> Option<&Bucket> {
-        self.grant.as_ref()?.bucket(of)
+    /// `None` if nothing limits this use.
+    pub(crate) fn rate(&self, of: Use) -> Option<Rate<'_>> {
+        self.grant.as_ref()?.rate(of)
     }
 
-    /// Fails while the key is in debt.
+    /// Fails while the key or its tenant is in debt.
     pub(crate) fn check_rate(&self, of: Use) -> Result<(), Error> {
-        let Some(wait) = self.bucket(of).and_then(Bucket::debt) else {
+        let Some(rate) = self.rate(of) else {
             return Ok(());
         };
-        self.refuse(None, Outcome::Throttled);
-        let limit = match of {
-            Use::Read => "read_units",
-            Use::Write => "write_units",
-        };
-        let id = self.key_id().unwrap_or_default();
-        let message =
-            format!("the access key {id} has used up its {limit}: slow down, or raise them");
-        Err(Error::new(Reason::Overloaded, message).retry_after(wait))
+        let checked = rate.check(self.key_id().unwrap_or_default());
+        checked.inspect_err(|_| self.refuse(None, Outcome::Throttled))
     }
 
     /// Notes the outcome, unless the operation was refused.
@@ -401,7 +402,7 @@ impl Visit {
 impl Drop for Visit {
     fn drop(&mut self) {
         if let Some(trace) = &self.trace {
-            trace.end(self.operation.name(), self.key_id());
+            trace.end(self.operation.name(), self.key_id(), self.tenant());
         }
         let Some(audit) = &self.audit else { return };
         let noted = audit.noted.lock();

@@ -14,6 +14,7 @@ struct Document<'a> {
     shards: Vec<Row<'a>>,
     partition_keys: Vec<Row<'a>>,
     nodes: Vec<Node<'a>>,
+    tenants: Vec<Row<'a>>,
 }
 
 #[derive(Serialize)]
@@ -33,6 +34,8 @@ struct Row<'a> {
     table: &'a str,
     #[serde(skip_serializing_if = "str::is_empty")]
     index: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    role: &'a str,
     #[serde(flatten)]
     name: Option<Name<'a>>,
     #[serde(skip_serializing_if = "str::is_empty")]
@@ -53,9 +56,10 @@ enum Name<'a> {
     AccessKey(&'a str),
     Shard(u32),
     PartitionKey(&'a str),
+    Tenant(&'a str),
 }
 
-/// The busiest tables, access keys, shards, partition keys and data nodes.
+/// The busiest tables, access keys, shards, partition keys, data nodes and tenants.
 pub fn top(top: &TopResponse) -> String {
     render(&Document {
         routers: top.routers,
@@ -65,6 +69,7 @@ pub fn top(top: &TopResponse) -> String {
         shards: list(&top.shards, |number| number.parse().ok().map(Name::Shard)),
         partition_keys: list(&top.partition_keys, |key| Some(Name::PartitionKey(key))),
         nodes: top.nodes.iter().map(node).collect(),
+        tenants: list(&top.tenants, |value| Some(Name::Tenant(value))),
     })
 }
 
@@ -88,6 +93,7 @@ fn list<'a>(rows: &'a [TopRow], name: fn(&'a str) -> Option<Name<'a>>) -> Vec<Ro
     let rows = rows.iter().map(|row| Row {
         table: &row.table,
         index: &row.index,
+        role: &row.role,
         name: name(&row.name),
         key_type: &row.key_type,
         work_per_second: round(row.work_per_second),

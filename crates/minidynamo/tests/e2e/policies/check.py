@@ -23,6 +23,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import boto3
+from botocore.client import BaseClient
+from botocore.config import Config
 from botocore.exceptions import ClientError
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
@@ -216,6 +218,47 @@ def tenants_in_one_table():
     refused("AccessDenied", sts.assume_role, RoleArn="arn:aws:iam::000000000000:role/tenant", RoleSessionName="acme")
 
 
+def a_rate_for_each_tenant(server: subprocess.Popen[str], router: str) -> None:
+    """With one write unit a second, a large item leaves its tenant in debt for minutes."""
+
+    def program_of(tenant: str) -> BaseClient:
+        sts = boto3.Session(*variables_of("gateway").values()).client("sts")
+        role, tags = "arn:aws:iam::000000000000:role/tenant", [{"Key": "tenant", "Value": tenant}]
+        key = sts.assume_role(RoleArn=role, RoleSessionName="job", Tags=tags)["Credentials"]
+        session = boto3.Session(key["AccessKeyId"], key["SecretAccessKey"], key["SessionToken"])
+        return session.client("dynamodb", config=Config(retries={"total_max_attempts": 1}))
+
+    def put(db: BaseClient, tenant: str, size: int) -> tuple[str, str] | None:
+        item = {"tenant": {"S": tenant}, "id": {"S": "large"}, "text": {"S": "x" * size}}
+        return error_of(db.put_item, TableName="notes", Item=item)
+
+    noisy = program_of("Noisy Ltd")
+    KEYS.write_text(re.sub(r"tenant_write_units = \d+", "tenant_write_units = 1", KEYS.read_text()))
+    server.send_signal(signal.SIGHUP)
+
+    def has_the_new_limit() -> bool:
+        # Each try is a new tenant, whose bucket holds 1 unit and not 100.
+        tenant = os.urandom(4).hex()
+        db = program_of(tenant)
+        return put(db, tenant, 90_000) is None and put(db, tenant, 1) is not None
+
+    until(has_the_new_limit, "the lower limit holds")
+    assert put(noisy, "Noisy Ltd", 390_000) is None
+    for db in (noisy, program_of("Noisy Ltd")):
+        code, message = put(db, "Noisy Ltd", 1)
+        assert code == "ThrottlingException" and 'the tenant "Noisy Ltd" of role/tenant' in message, message
+    assert put(program_of("quiet"), "quiet", 1) is None
+
+    def top_names_it() -> bool:
+        put(noisy, "Noisy Ltd", 1)
+        top = f"minidynamo top --limit 100 --certs {FOLDER} --router {router}"
+        rows = json.loads(shell(f"{top} --output json"))["tenants"]
+        is_listed = ("tenant", "Noisy Ltd") in [(row["role"], row["tenant"]) for row in rows]
+        return is_listed and re.search(r"(?m)^Noisy Ltd +tenant ", shell(top)) is not None
+
+    until(top_names_it, "top names the tenant")
+
+
 def pod(token, endpoint):
     """A client with only the variables of the page's pod. It has used its token, or got its error."""
     Path("token").write_text(token)
@@ -286,6 +329,7 @@ def main():
                 a_reader_and_a_writer()
                 a_team_with_its_own_tables()
                 tenants_in_one_table()
+                a_rate_for_each_tenant(server, ready.split()[2])
             pods_without_secrets(server, endpoint, signer)
         finally:
             server.kill()

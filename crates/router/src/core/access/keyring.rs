@@ -22,7 +22,9 @@ use rustc_hash::FxHashMap;
 use tokio::sync::Notify;
 
 use super::issuers::Issuers;
-use super::limits::{Bucket, Use};
+use super::limits::Use;
+use super::rates::{Buckets, Rate};
+use super::tenants::Tenant;
 
 /// The id of the [own key](Keyring::own_key). No file can have it, because of the blank.
 const OWN_ID: &str = "own process";
@@ -57,8 +59,6 @@ pub(crate) struct Keys {
     source: Option<KeyFiles>,
 }
 
-type Buckets = Arc<[Option<Bucket>; 2]>;
-
 /// A key with the state of its limits. A temporary key has the key and the limits of its role.
 #[derive(Debug)]
 pub(crate) struct Grant {
@@ -66,6 +66,8 @@ pub(crate) struct Grant {
     pub(crate) principal: Principal,
     /// Whether policies see TLS on every connection. Only for the role of a function in a template.
     pub(crate) assumes_tls: bool,
+    /// Only for a session of a role with `tenant_tag`.
+    pub(crate) tenant: Option<Tenant>,
     buckets: Buckets,
     /// A request only sets this, which is cheaper than reading the clock.
     was_used: AtomicBool,
@@ -74,7 +76,8 @@ pub(crate) struct Grant {
 impl Grant {
     pub(crate) fn new(key: AccessKey, principal: Principal) -> Self {
         Self {
-            buckets: buckets(&key),
+            buckets: Buckets::new(&key),
+            tenant: None,
             key,
             principal,
             assumes_tls: false,
@@ -82,17 +85,14 @@ impl Grant {
         }
     }
 
-    pub(crate) fn bucket(&self, of: Use) -> Option<&Bucket> {
-        self.buckets[of as usize].as_ref()
+    /// `None` if nothing limits this use.
+    pub(crate) fn rate(&self, of: Use) -> Option<Rate<'_>> {
+        self.buckets.rate(of, self.tenant.as_ref())
     }
 
     fn has_ended(&self, now_seconds: u64) -> bool {
         self.key.has_expired(now_seconds) && !mutant!(KeyOutlivesItsEnd)
     }
-}
-
-fn buckets(key: &AccessKey) -> Buckets {
-    Arc::new(key.limits().map(|limit| limit.map(Bucket::new)))
 }
 
 struct Temporary {
@@ -124,15 +124,12 @@ impl Keys {
             (key.id().to_owned(), kept.cloned().unwrap_or_else(new))
         };
         let limits = |role: &Role| {
-            let kept = old.filter(|old| {
-                let before = old.file.role(&role.name);
-                before.is_some_and(|it| it.key.limits() == role.key.limits())
+            let updated = old.and_then(|old| {
+                let before = &old.file.role(&role.name)?.key;
+                Some(old.roles.get(&role.name)?.updated(before, &role.key))
             });
-            let kept = kept.and_then(|old| old.roles.get(&role.name)).cloned();
-            (
-                role.name.clone(),
-                kept.unwrap_or_else(|| buckets(&role.key)),
-            )
+            let buckets = updated.unwrap_or_else(|| Buckets::new(&role.key));
+            (role.name.clone(), buckets)
         };
         let grants = file.iter().map(grant).collect();
         let roles = file.roles().map(limits).collect();
@@ -157,11 +154,15 @@ impl Keys {
 
     /// The grant of a session. `None` if there is no such role.
     pub(crate) fn grant_of_role(&self, role: &str, principal: Principal) -> Option<Arc<Grant>> {
+        let key = self.file.role(role)?.key.clone();
+        let tenancy = key.tenancy();
+        let tenant = tenancy.map(|it| Tenant::new(role, principal.tag(&it.tag)));
         Some(Arc::new(Grant {
-            key: self.file.role(role)?.key.clone(),
+            key,
+            tenant,
             assumes_tls: false,
             principal,
-            buckets: Arc::clone(self.roles.get(role)?),
+            buckets: self.roles.get(role)?.clone(),
             was_used: AtomicBool::new(false),
         }))
     }
@@ -358,9 +359,79 @@ impl fmt::Debug for Keyring {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use ::dynamodb::signature::Signer;
 
     use super::*;
+
+    /// A file whose role `app` has these fields.
+    fn with_role(fields: &str) -> KeyFiles {
+        let text = format!(
+            "token_secret = '0123456789abcdef'\nkey = []\n\
+             [[role]]\nname = 'app'\nrights = 'write'\n{fields}\ntrust = 'trust.json'\n"
+        );
+        let trust = r#"{"Version": "2012-10-17", "Statement": {"Effect": "Allow",
+            "Action": "sts:AssumeRole", "Principal": {"AWS": "arn:aws:iam::000000000000:user/a"}}}"#;
+        KeyFiles::read(Ok(text), None, |_| Ok(trust.to_owned()))
+    }
+
+    /// Reads so many units in a new session of `app` with one tag. Returns the refusal, if any.
+    fn read(keyring: &Keyring, tag: &str, value: &str, cost: f64) -> Option<String> {
+        let keys = keyring.current();
+        let tags = BTreeMap::from([(tag.to_owned(), value.to_owned())]);
+        let session = Principal::session("app", "job", &tags, &BTreeMap::new(), keys.file.scope());
+        let grant = keys.grant_of_role("app", session).unwrap();
+        let rate = grant.rate(Use::Read)?;
+        let checked = rate.check(grant.key.id());
+        if checked.is_ok() {
+            rate.charge(cost);
+        }
+        checked.err().map(|it| it.message)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_session_needs_units_of_its_tenant_and_of_its_role() {
+        let fields = "read_units = 100\ntenant_tag = 'shop'\ntenant_read_units = 10";
+        let keyring = Keyring::load(&with_role(fields)).unwrap();
+        for (tag, value, expected) in [
+            ("shop", "a", None),
+            (
+                "SHOP",
+                "a",
+                Some("the tenant \"a\" of role/app has used up"),
+            ),
+            ("shop", "b", None),
+            ("other", "c", None),
+            ("other", "d", Some("without a tenant")),
+            ("shop", "", Some("their tenant_read_units")),
+            ("shop", "e", None),
+            ("shop", "f", Some("role/app has used up its read_units")),
+        ] {
+            let refusal = read(&keyring, tag, value, 30.0);
+            assert_eq!(refusal.is_some(), expected.is_some(), "{tag}={value}");
+            let refusal = refusal.unwrap_or_default();
+            assert!(refusal.contains(expected.unwrap_or_default()), "{refusal}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_tenant_keeps_its_debt_until_the_limits_of_tenants_change() {
+        const LIMITED: &str = "tenant_tag = 'shop'\ntenant_read_units = 10";
+        for (fields, is_refused) in [
+            (format!("{LIMITED}\ntables = ['a']"), true),
+            (format!("{LIMITED}\nread_units = 1000"), true),
+            (LIMITED.replace("10", "20"), false),
+            ("tenant_tag = 'shop'".to_owned(), false),
+        ] {
+            let keyring = Keyring::load(&with_role(LIMITED)).unwrap();
+            assert_eq!(read(&keyring, "shop", "a", 500.0), None);
+            assert!(keyring.reload_files(with_role(&fields)));
+            assert!(keyring.mistakes().is_empty());
+            let refusal = read(&keyring, "shop", "a", 1.0);
+            assert_eq!(refusal.is_some(), is_refused, "{fields}");
+        }
+    }
 
     #[test]
     fn a_key_ends_on_every_port() {

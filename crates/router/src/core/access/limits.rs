@@ -14,6 +14,8 @@
 //!
 //! Each router enforces the whole limit: a share of it would starve clients that use only one
 //! router.
+//!
+//! A role can also give [each tenant](super::tenants) a rate.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -28,6 +30,16 @@ use tokio::time::Instant;
 pub(crate) enum Use {
     Read,
     Write,
+}
+
+impl Use {
+    /// The name of a key's limit in its file.
+    pub(crate) fn setting(self) -> &'static str {
+        match self {
+            Self::Read => "read_units",
+            Self::Write => "write_units",
+        }
+    }
 }
 
 /// The least units of a write. Only its response shows the size of an updated or deleted item.
@@ -45,45 +57,66 @@ pub(crate) struct Bucket {
 }
 
 /// The content of a bucket at one moment.
-#[derive(Debug)]
-struct Balance {
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Balance {
     /// The units that are left. They are negative in debt.
     units: f64,
     /// When the earned units were last added.
     refilled: Instant,
 }
 
+impl Balance {
+    pub(super) fn new(units: f64, now: Instant) -> Self {
+        Self {
+            units,
+            refilled: now,
+        }
+    }
+
+    /// The units that are left `now`, with those that the bucket has earned.
+    pub(super) fn left(self, per_second: f64, now: Instant) -> f64 {
+        let mut units = self.units;
+        if mutant!(DebtIgnored) {
+            units = units.max(0.0);
+        }
+        let earned = now.duration_since(self.refilled).as_secs_f64() * per_second;
+        (units + earned).min(per_second)
+    }
+
+    /// Refills the bucket, and takes `cost` out of it.
+    pub(super) fn charge(&mut self, cost: f64, per_second: f64, now: Instant) {
+        *self = Self::new(self.left(per_second, now) - cost, now);
+    }
+}
+
+/// How long a bucket with so many units `left` takes to pay its debt, if it has any.
+pub(super) fn time_in_debt(left: f64, per_second: f64) -> Option<Duration> {
+    (left < 0.0).then(|| Duration::from_secs_f64(-left / per_second))
+}
+
 impl Bucket {
     pub(crate) fn new(per_second: NonZeroU32) -> Self {
         let per_second = f64::from(per_second.get());
-        let full = Balance {
-            units: per_second,
-            refilled: Instant::now(),
-        };
         Self {
             per_second,
-            balance: Mutex::new(full),
+            balance: Mutex::new(Balance::new(per_second, Instant::now())),
         }
+    }
+
+    /// The units that are left. They are negative in debt.
+    pub(crate) fn left(&self) -> f64 {
+        let balance = *self.balance.lock();
+        balance.left(self.per_second, Instant::now())
     }
 
     /// How long it takes to pay the debt, if there is any.
     pub(crate) fn debt(&self) -> Option<Duration> {
-        let units = self.charge(0.0);
-        (units < 0.0).then(|| Duration::from_secs_f64(-units / self.per_second))
+        time_in_debt(self.left(), self.per_second)
     }
 
-    /// Refills the bucket, and takes `cost` out of it. Returns the units that are left.
-    pub(crate) fn charge(&self, cost: f64) -> f64 {
+    pub(crate) fn charge(&self, cost: f64) {
         let mut balance = self.balance.lock();
-        let now = Instant::now();
-        if mutant!(DebtIgnored) {
-            balance.units = balance.units.max(0.0);
-        }
-        let earned = now.duration_since(balance.refilled).as_secs_f64() * self.per_second;
-        let available = (balance.units + earned).min(self.per_second);
-        balance.units = available - cost;
-        balance.refilled = now;
-        balance.units
+        balance.charge(cost, self.per_second, Instant::now());
     }
 }
 

@@ -11,6 +11,7 @@ use model::index::Index;
 use model::{Table, TableId};
 
 use super::Activity;
+use crate::core::access::tenants::Tenant;
 use crate::core::directory::Snapshot;
 
 /// The lists have no order, and are not limited to a caller's rights.
@@ -22,6 +23,7 @@ pub(crate) struct Report {
     pub(crate) shards: Vec<Row>,
     pub(crate) access_keys: Vec<Row>,
     pub(crate) partition_keys: Vec<Row>,
+    pub(crate) tenants: Vec<Row>,
 }
 
 /// What does not apply is empty.
@@ -29,9 +31,11 @@ pub(crate) struct Report {
 pub(crate) struct Row {
     pub(crate) table: String,
     pub(crate) index: String,
-    /// Of the shard, the access key or the partition key.
+    /// Of the shard, the access key, the partition key or the tenant.
     pub(crate) name: String,
     pub(crate) key_type: String,
+    /// Of a tenant.
+    pub(crate) role: String,
     pub(crate) load: Load,
 }
 
@@ -42,6 +46,7 @@ impl Row {
             index: index.map_or_default(|index| index.name.clone()),
             name,
             key_type: String::new(),
+            role: String::new(),
             load,
         }
     }
@@ -84,6 +89,15 @@ impl Activity {
         let keys = sketches.until(slot).map(|it| &it.partition_keys);
         for ((id, _), key, load) in sketch::merge(keys) {
             report.partition_keys.extend(owners.key(id, key, load));
+        }
+        for (_, name, load) in sketch::merge(sketches.until(slot).map(|it| &it.tenants)) {
+            let tenant = Tenant::from_bytes(name);
+            report.tenants.push(Row {
+                name: tenant.value().to_owned(),
+                role: tenant.role().to_owned(),
+                load,
+                ..Row::default()
+            });
         }
     }
 }

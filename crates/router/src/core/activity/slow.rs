@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::ItemCounts;
+use crate::core::access::tenants::Tenant;
 use crate::core::directory::TableEntry;
 
 const LINES_PER_SECOND: u32 = 5;
@@ -146,7 +147,7 @@ impl Trace {
     }
 
     /// Logs the request if it was slow.
-    pub(crate) fn end(&self, operation: &str, access_key: Option<&str>) {
+    pub(crate) fn end(&self, operation: &str, access_key: Option<&str>, tenant: Option<&Tenant>) {
         let (steps, now) = (self.steps.lock(), Instant::now());
         let Some((first, last)) = steps.span else {
             return;
@@ -162,6 +163,7 @@ impl Trace {
             table = steps.table.as_deref(),
             index = steps.index.as_ref().and_then(IndexRef::name),
             access_key,
+            tenant = tenant.map(Tenant::value),
             total_ms = millis(now - self.arrived),
             request_ms = millis(first - self.arrived),
             queue_ms = millis(queue),

@@ -204,8 +204,8 @@ impl Database {
 
     /// How many of these writes the caller's key may begin together, unless it is in debt.
     pub(crate) fn affordable<'w>(call: Call<'_>, writes: impl Iterator<Item = &'w Write>) -> usize {
-        let bucket = call.caller.visit().and_then(|it| it.bucket(Use::Write));
-        let mut left = bucket.map_or(f64::INFINITY, |it| it.charge(0.0).max(0.0));
+        let rate = call.caller.visit().and_then(|it| it.rate(Use::Write));
+        let mut left = rate.map_or(f64::INFINITY, |it| it.left().max(0.0));
         let begins = |write: &&Write| {
             let before = left;
             left -= write_units(write);
@@ -217,8 +217,8 @@ impl Database {
     /// Charges the rest of a write whose shard has not told the item's size. `units` are all of it.
     pub(crate) fn charge_rest(call: Call<'_>, write: &Write, units: f64, factor: f64) {
         let visit = call.caller.visit().filter(|_| !mutant!(StoredSizeIsFree));
-        if let Some(bucket) = visit.and_then(|it| it.bucket(Use::Write)) {
-            bucket.charge(factor * (units - write_units(write)).max(0.0));
+        if let Some(rate) = visit.and_then(|it| it.rate(Use::Write)) {
+            rate.charge(factor * (units - write_units(write)).max(0.0));
         }
     }
 
@@ -430,11 +430,11 @@ impl<'a, T> Line<'a, T> {
     }
 }
 
-/// Charges the caller's key, if it has a limit.
+/// Charges the caller's key and its tenant, if they have limits.
 fn charge(call: Call<'_>, subject: Subject<'_>, units: impl FnOnce() -> f64) {
     let visit = call.caller.visit().filter(|_| !call.is_free);
-    if let Some(bucket) = visit.and_then(|it| it.bucket(subject.uses())) {
-        bucket.charge(units());
+    if let Some(rate) = visit.and_then(|it| it.rate(subject.uses())) {
+        rate.charge(units());
     }
 }
 

@@ -35,7 +35,7 @@ impl Database {
         room: Room,
     ) -> Vec<Option<Result<Option<VersionedValue>, Error>>> {
         // A key with a limit pays after each round, so long rounds would take it far into debt.
-        let has_limit = (call.caller.visit()).is_some_and(|it| it.bucket(Use::Read).is_some());
+        let has_limit = (call.caller.visit()).is_some_and(|it| it.rate(Use::Read).is_some());
         let mut results = vec![None; reads.len()];
         let (mut rounds, mut next, mut used) = (FuturesUnordered::new(), 0, 0);
         loop {

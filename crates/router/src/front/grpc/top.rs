@@ -123,18 +123,21 @@ fn append(all: &mut TopResponse, mut other: TopResponse) {
     }
 }
 
-fn lists(top: &mut TopResponse) -> [&mut Vec<TopRow>; 4] {
+fn lists(top: &mut TopResponse) -> [&mut Vec<TopRow>; 5] {
     [
         &mut top.tables,
         &mut top.shards,
         &mut top.access_keys,
         &mut top.partition_keys,
+        &mut top.tenants,
     ]
 }
 
 fn may_see(database: &Database, call: Call<'_>, row: &TopRow) -> bool {
     let caller = call.caller;
-    if row.table.is_empty() {
+    if !row.role.is_empty() {
+        caller.allows(Right::Operator, None)
+    } else if row.table.is_empty() {
         let own = caller.visit().and_then(Visit::key_id);
         own == Some(row.name.as_str()) || caller.allows(Right::Operator, None)
     } else if caller.has_policies() {
@@ -152,12 +155,14 @@ fn own(report: Report) -> TopResponse {
                        index,
                        name,
                        key_type,
+                       role,
                        load,
                    }| TopRow {
         table,
         index,
         name,
         key_type,
+        role,
         reads_per_second: rate(load.reads),
         writes_per_second: rate(load.writes),
         failures_per_second: rate(load.failures),
@@ -174,6 +179,7 @@ fn own(report: Report) -> TopResponse {
         shards: list(report.shards),
         access_keys: list(report.access_keys),
         partition_keys: list(report.partition_keys),
+        tenants: list(report.tenants),
         nodes: Vec::new(),
     }
 }
@@ -264,8 +270,8 @@ async fn ask(
 fn busiest(rows: Vec<TopRow>, limit: usize) -> Vec<TopRow> {
     let mut sums = BTreeMap::<_, TopRow>::new();
     for row in rows {
-        let name = [&row.table, &row.index, &row.name, &row.key_type].map(String::clone);
-        sums.entry(name)
+        let name = [&row.table, &row.index, &row.name, &row.key_type, &row.role];
+        sums.entry(name.map(String::clone))
             .and_modify(|sum| add(sum, &row))
             .or_insert(row);
     }

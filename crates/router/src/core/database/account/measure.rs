@@ -20,7 +20,8 @@ impl<T> Drop for Bill<'_, T> {
         let ends = self.lines.iter().map(|it| it.ended);
         let last = ends.reduce(|a, b| Some(a?.max(b?))).flatten();
         let now = last.unwrap_or_else(Instant::now);
-        let mut counter = self.database.activity.counter(visit.key_id(), now);
+        let activity = &self.database.activity;
+        let mut counter = activity.counter(visit.key_id(), visit.tenant(), now);
         for line in &self.lines {
             let ended = line.ended.unwrap_or(now);
             count(&mut counter, line, ended - self.begun);
