@@ -27,6 +27,7 @@ mod kv;
 mod node;
 mod page;
 mod process;
+mod python;
 mod residue;
 mod sample;
 mod scale;
@@ -45,6 +46,7 @@ pub(crate) use kv::{Failure, Kv, Tables};
 pub(crate) use node::Direct;
 pub(crate) use page::code_block;
 pub(crate) use process::{Process, dev};
+pub(crate) use python::check_in_python;
 pub(crate) use residue::{
     OnDisk, assert_nothing_left, assert_settled, node_id_in, shards_on, table_files_in,
 };

@@ -2,24 +2,10 @@
 //!
 //! The tests themselves are the cases of `sync/check.py`, because their client is boto3.
 
-use crate::support::{Output, binary, crate_folder};
-
-/// The exit code of `check.py` if this machine can't run the case.
-const SKIPPED: i32 = 77;
+use crate::support::check_in_python;
 
 async fn check(case: &str) {
-    let mut python = tokio::process::Command::new("python3");
-    let check = crate_folder().join("tests/e2e/sync/check.py");
-    python
-        .arg("-B")
-        .arg(check)
-        .args([case, "--binary", binary()]);
-    // The program has its own time limits, at which it prints the logs.
-    let output = Output::from(python.kill_on_drop(true).output().await.unwrap());
-    if output.code == SKIPPED {
-        return skip::because(&output.stdout);
-    }
-    assert_eq!(output.code, 0, "{}\n{}", output.stdout, output.stderr);
+    check_in_python("sync/check.py", case).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -12,7 +12,22 @@ import urllib.request
 from pathlib import Path
 
 from function import Function
-from sites import HOST, PORTS, ROOT, Dev, ForeignWriter, Process, Site, Skipped, Writers, item, new_address, run, say
+from sites import (
+    HOST,
+    PORTS,
+    ROOT,
+    Dev,
+    ForeignWriter,
+    Process,
+    Shell,
+    Site,
+    Skipped,
+    Writers,
+    item,
+    new_address,
+    run,
+    say,
+)
 
 DYNOXIDE = ROOT / "target/dynoxide/bin/dynoxide"
 VIEW = "NEW_AND_OLD_IMAGES"
@@ -29,19 +44,16 @@ class Recipe:
             self.text = self.text.replace(old, new)
         self.lines = self.blocks("sh").replace("\\\n", "").splitlines()
         assert set(re.findall(r"://([^:/]+)", self.blocks("sh"))) == {HOST}, "the page has another host"
-        self.shell = Process("shell", "bash", stdin=subprocess.PIPE, text=True, bufsize=1)
+        self.shell = Shell()
 
     def blocks(self, language):
         return "".join(re.findall(f"```{language}\n(.*?)```", self.text, re.DOTALL))
 
     def run(self, line, code=0):
-        say(f"$ {line}")
         before = len(self.shell.output())
-        self.shell.child.stdin.write(f'{line}\necho "<exit $? job $!>"\n')
-        ended = self.shell.until(lambda: re.search(r"<exit (\d+) job (\d*)>", self.shell.output()[before:]), line)
-        assert int(ended[1]) == code, f"exit code {ended[1]}: {line}"
+        self.shell.run(line, [code])
         if line.endswith("&"):
-            self.job, self.job_line, self.job_offset = int(ended[2]), line.removesuffix("&"), before
+            self.job, self.job_line, self.job_offset = self.shell.job, line.removesuffix("&"), before
 
     def fill_in(self, placeholder: str, value: str) -> None:
         assert any(placeholder in it for it in self.lines), placeholder

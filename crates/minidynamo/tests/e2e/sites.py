@@ -1,10 +1,11 @@
-"""The processes and clients of the tests of `sync`. All files go to the working directory."""
+"""The processes and clients of the tests that cases.py runs. All files go to the working directory."""
 
 import functools
 import itertools
 import json
 import os
 import random
+import re
 import signal
 import socket
 import subprocess
@@ -14,14 +15,14 @@ import time
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
-import boto3
-from botocore.config import Config
-from botocore.exceptions import BotoCoreError, ClientError
-
-sys.path.append(str(Path(__file__).resolve().parents[1]))
 import waiting
 
-ROOT = Path(__file__).resolve().parents[5]
+ROOT = Path(__file__).resolve().parents[4]
+sys.path.insert(1, str(ROOT / "target/programs/python"))
+import boto3  # noqa: E402
+from botocore.config import Config  # noqa: E402
+from botocore.exceptions import BotoCoreError, ClientError  # noqa: E402
+
 # A loopback address of this test alone, so that no other takes the port of a killed process.
 HOST = f"127.{128 + (os.getpid() >> 16)}.{os.getpid() >> 8 & 255}.{os.getpid() & 255}"
 PORTS = itertools.count(6100)
@@ -104,6 +105,23 @@ class Process:
             with suppress(ProcessLookupError):
                 os.killpg(self.child.pid, signal.SIGKILL)
             self.child.wait()
+
+
+class Shell(Process):
+    """The shell of a page's reader."""
+
+    def __init__(self):
+        super().__init__("shell", "bash", stdin=subprocess.PIPE, text=True, bufsize=1)
+
+    def run(self, command, codes=(0,)):
+        """Returns what it has printed. `code` then has its exit code, and `job` the id of the last job."""
+        say(f"$ {command}")
+        before = len(self.output())
+        self.child.stdin.write(f'{command}\necho "<exit $? job $!>"\n')
+        ended = self.until(lambda: re.search(r"<exit (\d+) job (\d*)>\n", self.output()[before:]), command)
+        self.code, self.job = int(ended[1]), int(ended[2]) if ended[2] else None
+        assert self.code in codes, f"exit code {self.code}: {command}"
+        return ended.string[: ended.start()]
 
 
 def key(name):
