@@ -8,12 +8,12 @@ from collections.abc import Iterable
 from pathlib import Path
 
 # These end-to-end tests run programs and commands as a user would.
-AS_USER = "console|controls|dynamodb|pods|policies|programs|readme|retries|runners|security|sync|three_machines"
+AS_USER = "console|controls|dynamodb|guides|pods|policies|programs|readme|retries|runners|security|sync|three_machines"
 # The tests that need each group of scripts/prerequisites.
 GROUPS = {
     "zookeeper": [
         "minidynamo/e2e "
-        "(?!(backup_commands|dev|drill|import|laptop|large_values|listener|programs|runners|security|terminal)::)",
+        "(?!(backup_commands|dev|drill|guides|import|laptop|large_values|listener|programs|runners|security|terminal)::)",
         "zookeeper/zookeeper ",
         "coordination/coordination conformance::(?!embedded_)",
         "coordination/coordination damage::",
@@ -27,10 +27,13 @@ GROUPS = {
     "clients": [f"minidynamo/e2e ({AS_USER})::"],
     "runners": ["minidynamo/e2e (drill|policies|runners)::"],
     "sdks": ["minidynamo/e2e retries::"],
+    "jq": ["minidynamo/e2e guides::"],
+    "analysis": ["minidynamo/e2e guides::(duckdb|postgres)_"],
     "chromium": ["minidynamo/e2e console::"],
     "haproxy": ["minidynamo/e2e three_machines::"],
     "machines": ["minidynamo/e2e three_machines::"],
     "garage": ["minidynamo/e2e backups::.*_s3_"],
+    "postgres": ["minidynamo/e2e guides::postgres_"],
     "helm": ["minidynamo/e2e pods::"],
     "kubernetes": ["minidynamo/e2e pods::"],
     "promtool": ["minidynamo/checks references::monitoring::promtool_"],
