@@ -22,6 +22,7 @@ mod dynamodb;
 mod error_codes;
 mod failover;
 mod global_tables;
+mod guides;
 mod half_alive;
 mod home;
 mod import;
