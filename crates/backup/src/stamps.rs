@@ -42,6 +42,11 @@ pub fn add(features: &mut Features, archive: u64, random: u64) {
     features.sections.insert(SECTION, codec::encode(&stamps));
 }
 
+/// The numbers of the last backups that a table with these features has begun, oldest first.
+pub fn numbers(table: &Features) -> Vec<u64> {
+    stamps(table).iter().map(|it| it.archive).collect()
+}
+
 /// The lowest number of a backup that [`is_foreign`] can judge.
 pub fn first_known(table: &Features) -> u64 {
     match &stamps(table)[..] {

@@ -27,6 +27,7 @@ use crate::core::access::clearance::Judged;
 use crate::core::admin::Admin;
 use crate::core::background::shards::soon;
 use crate::core::backoff::DEFAULT_BACKOFF;
+use crate::core::directory::TableEntry;
 use crate::core::tables::{A_MOMENT, describe};
 
 /// The most backups of one table that run at a time.
@@ -72,6 +73,9 @@ pub(crate) async fn create(
 }
 
 /// Like [`create`], but leaves out the tables that can't be backed up now. Returns their errors.
+///
+/// Does nothing if another router has begun a scheduled backup of the first table since the caller
+/// read it. Only that table decides: two routers that divided the tables would give them two times.
 pub(super) async fn create_scheduled(
     admin: &BackupAdmin,
     tables: &[&Table],
@@ -81,7 +85,15 @@ pub(super) async fn create_scheduled(
     let patience = admin.options.timing.backups.abandon_after / 4;
     let (mut added, mut failed, mut leftovers) = (Vec::new(), Vec::new(), Vec::new());
     let deadline = Instant::now() + patience;
-    for some in tables
+    let Some((first, others)) = tables.split_first() else {
+        return Vec::new();
+    };
+    match add_unless_overtaken(admin, first).await {
+        Ok(Some(archive)) => added.push(archive),
+        Ok(None) => return Vec::new(),
+        Err(error) => failed.push((first.id, error)),
+    }
+    for some in others
         .chunks(AT_ONCE)
         .take_while(|_| Instant::now() < deadline)
     {
@@ -148,21 +160,50 @@ async fn add(
 ) -> Result<(Table, u64), Error> {
     loop {
         let entry = record::available(admin, name, deadline).await?;
-        let mut next = entry.value.clone();
-        if next.features.backups.on_demand().count() >= MAX_RUNNING {
-            return Err(Error::TooManyBackups(name.0.clone()));
-        }
-        let id = record::next_archive(admin, &entry.value, kind).await?;
-        next.features.version = id;
-        next.features.backups.archives.push(Archive {
-            id,
-            recovery_days: None,
-        });
-        stamps::add(&mut next.features, id, rand::random());
-        if record::replace(admin, &entry, next.clone(), deadline).await? {
-            return Ok((next, id));
+        if let Some(added) = try_add(admin, &entry, kind, deadline).await? {
+            return Ok(added);
         }
     }
+}
+
+/// [`add`] for the schedule. `None` if the table has begun a scheduled backup since it was `seen`.
+async fn add_unless_overtaken(admin: &Admin, seen: &Table) -> Result<Option<(Table, u64)>, Error> {
+    let deadline = soon();
+    loop {
+        let entry = record::available(admin, (&seen.name, Judged::ByName), deadline).await?;
+        // The stamps also have the backups that are complete by now.
+        let is_overtaken = stamps::numbers(&entry.value.features)
+            .into_iter()
+            .any(|it| it > seen.features.version && Kind::of(it) == Kind::Scheduled);
+        if is_overtaken {
+            return Ok(None);
+        }
+        if let Some(added) = try_add(admin, &entry, Kind::Scheduled, deadline).await? {
+            return Ok(Some(added));
+        }
+    }
+}
+
+/// One attempt of [`add`]. `None` if the table has changed since it was read.
+async fn try_add(
+    admin: &Admin,
+    entry: &TableEntry,
+    kind: Kind,
+    deadline: Instant,
+) -> Result<Option<(Table, u64)>, Error> {
+    let mut next = entry.value.clone();
+    if next.features.backups.on_demand().count() >= MAX_RUNNING {
+        return Err(Error::TooManyBackups(next.name));
+    }
+    let id = record::next_archive(admin, &entry.value, kind).await?;
+    next.features.version = id;
+    next.features.backups.archives.push(Archive {
+        id,
+        recovery_days: None,
+    });
+    stamps::add(&mut next.features, id, rand::random());
+    let is_added = record::replace(admin, entry, next.clone(), deadline).await?;
+    Ok(is_added.then_some((next, id)))
 }
 
 async fn fix_time(

@@ -1,8 +1,12 @@
 //! Gives every table the backups of the cluster's [policy](BackupPolicy).
 //!
 //! Time is cut into *slots*. All tables that lack a backup of the present slot get one together, so
-//! that transactions stay whole. The backup store has the only state: each backup records its slot. If
-//! two routers run the schedule for a moment, a table gets one backup too many.
+//! that transactions stay whole. The backup store has the only state: each backup records its slot.
+//!
+//! Two routers may run the schedule for a moment. That is likely in a new cluster, whose first backup
+//! writes the [mark](super::mark) by which other routers qualify for this work. The
+//! [first table](on_demand::create_scheduled) then decides between them. If they begin with different
+//! tables, some get one backup too many, under another [name](new_name).
 
 mod standing;
 
@@ -203,16 +207,34 @@ async fn begin(
     let now = admin.now_millis();
     let latest = retention::clock(admin)?.latest_millis(now).await?;
     let expiry_millis = policy.keep_millis.map(|keep| latest.saturating_add(keep));
-    let time = utc(now).replace([':', '-'], "").replace('T', "-");
-    let name = format!("scheduled-{}", time.split('.').next().unwrap_or_default());
     Ok(on_demand::create_scheduled(
         admin,
         tables,
-        &name,
+        &new_name(now),
         Scheduled {
             slot_millis,
             expiry_millis,
         },
     )
     .await)
+}
+
+/// Such as `scheduled-20260301-000002-7be1c0d4`. The time alone can repeat: on two routers, after a
+/// clock was set back, and in the clusters that share a store. So a random number follows.
+fn new_name(now_millis: u64) -> String {
+    let time = utc(now_millis).replace([':', '-'], "").replace('T', "-");
+    let second = time.split('.').next().unwrap_or_default();
+    format!("scheduled-{second}-{:08x}", rand::random::<u32>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_of_one_moment_differ_and_begin_with_its_time() {
+        let name = new_name(2_500);
+        assert!(name.starts_with("scheduled-19700101-000002-"), "{name}");
+        assert_ne!(name, new_name(2_500));
+    }
 }

@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use backup::{Entry, MemoryStore, Store, StoreError};
@@ -17,6 +18,10 @@ pub struct Refusing {
     files: Arc<MemoryStore>,
     /// Writes that begin while this is set never end.
     pub writes_hang: AtomicBool,
+    /// Writes wait while this is set.
+    pub writes_wait: AtomicBool,
+    /// How many writes have had to wait.
+    pub waited: AtomicUsize,
     allowed: AtomicUsize,
     refused: AtomicUsize,
     /// A part of the paths that it does not write.
@@ -42,6 +47,8 @@ impl Refusing {
         Arc::new(Self {
             files,
             writes_hang: false.into(),
+            writes_wait: false.into(),
+            waited: 0.into(),
             allowed: usize::MAX.into(),
             refused: 0.into(),
             unwritable: Mutex::default(),
@@ -90,6 +97,12 @@ impl Store for Refusing {
         self.admit()?;
         if self.writes_hang.load(Ordering::SeqCst) {
             return std::future::pending().await;
+        }
+        if self.writes_wait.load(Ordering::SeqCst) {
+            self.waited.fetch_add(1, Ordering::SeqCst);
+        }
+        while self.writes_wait.load(Ordering::SeqCst) {
+            tokio::time::sleep(Duration::from_millis(5)).await;
         }
         if self
             .unwritable

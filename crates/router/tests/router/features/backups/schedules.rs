@@ -1,5 +1,7 @@
 //! The backups that a cluster makes by itself.
 
+use std::sync::atomic::Ordering;
+
 use router::BackupPolicy;
 
 use super::*;
@@ -7,7 +9,36 @@ use super::*;
 /// No test sees the end of such a slot.
 const AGES: u64 = 1 << 42;
 
+/// A router that backs each table up once, and keeps no histories.
+pub(super) async fn scheduling_router(
+    cluster: &Cluster,
+    store: &Arc<Refusing>,
+    keep_millis: u64,
+) -> Client {
+    let mut options = shares::with_store(cluster.options(), store);
+    options.backup_policy = BackupPolicy {
+        recovery_days: None,
+        every_millis: Some(AGES),
+        keep_millis: Some(keep_millis),
+    };
+    Client::start(options).await
+}
+
 impl Things {
+    /// Waits until a table has a complete backup, and returns its summary.
+    pub(super) async fn until_backed_up(&self, table: &str) -> Value {
+        let mut found = None;
+        eventually("the table has a complete backup", async || {
+            let listed = self.listed(json!({"TableName": table})).await;
+            found = listed
+                .into_iter()
+                .find(|it| it["BackupStatus"] == "AVAILABLE");
+            found.is_some()
+        })
+        .await;
+        found.unwrap()
+    }
+
     /// Replaces the router by one with a policy.
     async fn with_policy(self, store: Arc<dyn backup::Store>) -> Self {
         self.with_keep(store, Some(AGES)).await
@@ -135,4 +166,35 @@ async fn a_list_shows_the_expiry_by_the_present_keep_unless_the_recorded_one_is_
         })
         .await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_router_that_loses_the_schedule_during_its_first_write_adds_no_second_backup() {
+    let cluster = Cluster::start(3).await;
+    let slow_mount = Refusing::new();
+    slow_mount.writes_wait.store(true, Ordering::SeqCst);
+    let router = scheduling_router(&cluster, &slow_mount, AGES).await;
+    let mut things = Things { cluster, router };
+    things.create(TABLE, "", &json!({})).await;
+    eventually("the first router has decided on a backup", async || {
+        slow_mount.waited.load(Ordering::SeqCst) > 0
+    })
+    .await;
+
+    // The mark gives the schedule to the router that can read it.
+    let second = scheduling_router(&things.cluster, &slow_mount.another_mount(), AGES).await;
+    eventually("the store has a mark", async || {
+        let request = api::v1::AdoptBackupStoreRequest {};
+        second.operator().adopt_backup_store(request).await.is_ok()
+    })
+    .await;
+    let first = std::mem::replace(&mut things.router, second);
+    things.until_backed_up(TABLE).await;
+    let second = std::mem::replace(&mut things.router, first);
+    second.router.shutdown().await;
+
+    slow_mount.writes_wait.store(false, Ordering::SeqCst);
+    things.create("later", "", &json!({})).await;
+    things.until_backed_up("later").await;
+    assert_eq!(things.listed(json!({})).await.len(), 1);
 }
