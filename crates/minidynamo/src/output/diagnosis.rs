@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 use api::v1::{NoticeTopic, StatusResponse};
 use serde::Serialize;
 
-use self::kinds::{KEY_KINDS, KINDS, Kind, NOTICE};
+use self::kinds::{INFO_KINDS, KEY_KINDS, KINDS, Kind, NOTICE};
 use super::units;
 
 /// Advice names so many addresses or tables at most.
@@ -78,7 +78,8 @@ pub(crate) fn problems(status: &StatusResponse) -> Vec<Problem> {
         let finding = (kind.find)(status)?;
         Some(Problem { kind, finding })
     };
-    let mut problems: Vec<_> = KINDS.iter().chain(KEY_KINDS).filter_map(find).collect();
+    let kinds = KINDS.iter().chain(KEY_KINDS).chain(INFO_KINDS);
+    let mut problems: Vec<_> = kinds.filter_map(find).collect();
     let shown = problems.iter().flat_map(|it| &it.finding.details);
     let shown: BTreeSet<_> = shown.collect();
     // Whatever a notice's topic is, the list has it once.

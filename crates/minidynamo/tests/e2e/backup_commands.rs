@@ -307,22 +307,25 @@ async fn after_a_leap_of_the_date_nothing_expires_until_an_operator_confirms_it(
     probe.set_modified(std::time::UNIX_EPOCH).unwrap();
     local.start().await;
     let cli = Cli::new(local.address());
-    let until_notice = async |is_wanted: bool| {
+    let clock_is_behind = "`minidynamo backup advance-clock`";
+    let backup_stays = "Deleted table one still has its last backup scheduled-";
+    let until_notice = async |notice: &str, is_wanted: bool| {
         eventually("the notice changes", Duration::from_secs(60), || async {
             let status = ok(&cli, "status").await;
-            let has_it = status.contains("`minidynamo backup advance-clock`");
+            let has_it = status.contains(notice);
             (has_it == is_wanted).then_some(()).ok_or(status)
         })
         .await;
     };
     ok(&cli, "create-table two").await;
-    until_notice(true).await;
+    until_notice(clock_is_behind, true).await;
+    until_notice(backup_stays, true).await;
     let kept = until_backups(&cli, "two", |it| it.len() > 2).await;
     assert_eq!(ok(&cli, "backup delete --expired").await, "");
 
     ok(&cli, "backup advance-clock --yes").await;
     until_backups(&cli, "two", |it| !it.contains(&kept[0])).await;
-    until_notice(false).await;
+    until_notice(clock_is_behind, false).await;
     until_backups(&cli, "one", |it| it.len() == 2).await;
     let unasked = cli.run(&["backup", "delete", "--expired"]).await;
     unasked.assert_failed(2, "add --yes");
@@ -330,6 +333,7 @@ async fn after_a_leap_of_the_date_nothing_expires_until_an_operator_confirms_it(
     assert!(deleted.contains("/one/") && !deleted.contains("/two/"));
     let left = ok(&cli, "backup list --table one").await;
     assert!(left.contains("mine") && !left.contains("scheduled-"));
+    until_notice(backup_stays, false).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -11,6 +11,8 @@
 //! | [`describe`], [`search`] | describe and list what the store holds | the same |
 //! | [`survey`] | finds what the restore of a whole cluster chooses from | the same |
 //! | [`absent`] | names the tables that only the store has | the same |
+//! | [`overdue`] | names the expired backups of deleted tables | the same |
+//! | [`look`] | lets the calls of `status` share those two searches | the same |
 //! | [`comparison`] | compares the survivors of lost shards with the store | the same |
 //! | [`restore`] | chooses a copy and a time, and creates the table | the same |
 //! | [`deletion`] | keeps `DeleteTable` from losing what a backup should hold | the same, then the table's router |
@@ -50,9 +52,11 @@ pub(crate) mod key_usage;
 pub(crate) mod load;
 pub(crate) mod loader;
 pub(crate) mod locked;
+mod look;
 pub(crate) mod mark;
 mod marked_store;
 pub(crate) mod on_demand;
+pub(crate) mod overdue;
 pub(crate) mod reader;
 mod record;
 pub(crate) mod removal;

@@ -2,7 +2,7 @@
 
 use api::v1::{NoticeTopic, StatusResponse};
 
-use super::{Finding, lines};
+use super::{Finding, lines, noticed};
 use crate::output::status::backups::troubles;
 use crate::output::triggers;
 use crate::output::units::count;
@@ -45,4 +45,13 @@ pub(super) fn encryption(status: &StatusResponse) -> Option<Finding> {
         details: status.notices_about(NoticeTopic::BackupEncryption),
         advice: "Check the keys with `minidynamo backup key list`.".to_owned(),
     })
+}
+
+pub(super) fn expired_backups(status: &StatusResponse) -> Option<Finding> {
+    noticed(
+        status,
+        NoticeTopic::ExpiredBackup,
+        "a deleted table still has an expired backup",
+        "Delete it, unless you may need the table again.",
+    )
 }

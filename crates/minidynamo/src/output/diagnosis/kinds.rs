@@ -205,6 +205,14 @@ pub(super) const KEY_KINDS: &[Kind] = &[
     ),
 ];
 
+/// The kinds that are no fault. They are shown last.
+pub(super) const INFO_KINDS: &[Kind] = &[Kind {
+    name: "expired_backup",
+    severity: Severity::Info,
+    meaning: "a deleted table's last scheduled backup has expired, and stays",
+    find: background::expired_backups,
+}];
+
 /// Has no function of its own, because it takes the notices that the others leave.
 pub(super) const NOTICE: Kind = Kind {
     name: "notice",

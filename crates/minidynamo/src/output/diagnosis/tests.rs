@@ -53,6 +53,7 @@ const CASES: &[(&str, Fault)] = &[
     ("stale_keys", |it| it.routers[0].has_stale_keys = true),
     ("different_keys", |it| it.routers[1].keys_checksum = Some(2)),
     ("revoked_keys", |it| it.routers[0].has_revoked_keys = true),
+    ("expired_backup", |it| note(it, NoticeTopic::ExpiredBackup)),
     ("notice", |it| note(it, NoticeTopic::Other)),
 ];
 
@@ -102,7 +103,11 @@ fn note(status: &mut StatusResponse, topic: NoticeTopic) {
 }
 
 fn all_kinds() -> impl Iterator<Item = &'static Kind> {
-    KINDS.iter().chain(KEY_KINDS).chain([&NOTICE])
+    KINDS
+        .iter()
+        .chain(KEY_KINDS)
+        .chain(INFO_KINDS)
+        .chain([&NOTICE])
 }
 
 fn kinds(status: &StatusResponse) -> Vec<&'static str> {

@@ -21,7 +21,7 @@ use crate::core::cluster::{zones, zookeeper};
 use crate::core::database::Database;
 use crate::core::database::call::Call;
 use crate::core::reporter::triggers::TriggerHealth;
-use crate::work::backups::{BackupAdmin, Backups, absent};
+use crate::work::backups::{BackupAdmin, Backups, absent, overdue};
 
 pub(crate) async fn status(
     database: &Database,
@@ -29,7 +29,7 @@ pub(crate) async fn status(
     _request: StatusRequest,
     call: Call<'_>,
 ) -> Result<StatusResponse, Error> {
-    let mut status = with_absent_tables(database, backups, call).await?;
+    let mut status = with_store_notices(database, backups, call).await?;
     let holds_any = |node: &&NodeReport| {
         node.answer
             .as_ref()
@@ -204,18 +204,23 @@ fn triggers(mut all: Vec<TriggerHealth>) -> Vec<TriggerStatus> {
     all.into_iter().map(status).collect()
 }
 
-/// Adds the notices about tables that only the backup store has.
-async fn with_absent_tables(
+/// Adds the notices about tables that only the backup store has, and about expired backups.
+async fn with_store_notices(
     database: &Database,
     backups: &Arc<Backups>,
     call: Call<'_>,
 ) -> Result<Status, Error> {
     let admin = BackupAdmin::new(database.admin(call, None, Right::Operator)?, backups);
-    let (status, absent) = tokio::join!(
+    let (status, absent, overdue) = tokio::join!(
         database.status(call),
-        Box::pin(absent::notices(&admin, call.deadline))
+        Box::pin(absent::notices(&admin, call.deadline)),
+        Box::pin(overdue::notices(&admin, call.deadline))
     );
     let mut status = status?;
     status.notices.extend(absent);
+    match overdue {
+        Ok(notices) => status.notices.add(NoticeTopic::ExpiredBackup, notices),
+        Err(doubt) => status.notices.extend([doubt]),
+    }
     Ok(status)
 }

@@ -3,32 +3,18 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use ::dynamodb::table::inherit::is_restored;
 use backup::catalogue::Catalogue;
 use backup::holdings::{Elsewhere, Holding, Holdings, MOST_NAMES, Present, some_of};
-use futures::FutureExt as _;
-use futures::future::{BoxFuture, Shared};
 use model::{ClusterId, CollectTree as _, TableId};
-use tokio::time::{Instant, timeout_at};
-use watchdog::tasks::spawn_owned;
+use tokio::time::Instant;
 
 use super::{BackupAdmin, Error, cataloguer, fork, own_cluster, repository};
 use crate::core::admin::Admin;
-use crate::core::background::share;
 
-/// `status` waits this long for a look into the store. A slow look goes on, and serves a later call.
-const LOOK_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// A look into the store, which all calls of `status` share for some seconds.
-#[derive(Clone)]
-pub(super) struct Look {
-    began: Instant,
-    result: Shared<BoxFuture<'static, Result<Arc<Seen>, String>>>,
-}
-
-struct Seen {
+/// What a [look](super::look) into the store has found.
+pub(super) struct Seen {
     holdings: Holdings,
     /// ZooKeeper does not know the cluster's catalogue.
     has_lost_data: bool,
@@ -106,19 +92,11 @@ pub(super) fn present(admin: &Admin) -> Present {
 
 /// The notices for `status`.
 pub(crate) async fn notices(admin: &BackupAdmin, deadline: Instant) -> Vec<String> {
-    // `status` already says that the store or ZooKeeper can't be used.
-    if admin.options.backup_store.is_none()
-        || share::store_trouble(admin).is_some()
-        || admin.sessions.connected().is_err()
-    {
-        return Vec::new();
-    }
-    let look = recent_look(admin);
-    let halfway = deadline - deadline.saturating_duration_since(Instant::now()) / 2;
-    let until = halfway.min(look.began + LOOK_TIMEOUT);
-    let late = |_| Err("it has not answered yet".to_owned());
-    let seen = match timeout_at(until, look.result).await.unwrap_or_else(late) {
-        Ok(seen) => seen,
+    let begin = |admin: BackupAdmin| async move { look(&admin).await };
+    let last = &admin.backups.absent_look;
+    let seen = match last.recent(admin, deadline, begin).await {
+        Ok(Some(seen)) => seen,
+        Ok(None) => return Vec::new(),
         Err(reason) => {
             return vec![format!(
                 "The backup store may have tables that this cluster lacks: {reason}."
@@ -131,22 +109,6 @@ pub(crate) async fn notices(admin: &BackupAdmin, deadline: Instant) -> Vec<Strin
     let mut notices = describe(&lost, &seen.holdings.elsewhere(&ids, &present));
     notices.extend(seen.unknown.clone());
     notices
-}
-
-fn recent_look(admin: &BackupAdmin) -> Look {
-    let max_age = admin.options.timing.backups.check_every;
-    let mut last = admin.backups.last_look.lock();
-    last.take_if(|it| it.result.peek().is_some() && it.began.elapsed() > max_age);
-    let begin = || {
-        let admin = admin.clone();
-        let task = spawn_owned(async move { look(&admin).await.map_err(|it| it.to_string()) });
-        let result = task.map(|ended| ended.map_err(|it| it.to_string())?);
-        Look {
-            began: Instant::now(),
-            result: result.boxed().shared(),
-        }
-    };
-    last.get_or_insert_with(begin).clone()
 }
 
 async fn look(admin: &BackupAdmin) -> Result<Arc<Seen>, Error> {

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use ::dynamodb::backup::{BackupArn, key};
 use backup::{Definition, End, Ending, Folder, Info, KeyId, Keyed, Offer};
-use model::{ArchiveId, ClusterId, Table, Timestamp};
+use model::{ArchiveId, ClusterId, Table, TableName, Timestamp};
 
 use super::{
     BackupAdmin, Error, cataloguer, own_cluster, period_millis, period_start, record, repository,
@@ -256,6 +256,13 @@ async fn nameless(
         info,
         state: State::hindered_by(damage),
     })
+}
+
+/// A backup's name for a message that also has a command. A forged file may have any text there.
+pub(super) fn valid_name(info: &Info) -> Option<&str> {
+    // The same rule holds for the names of tables.
+    let name = info.name.as_deref()?;
+    name.parse::<TableName>().is_ok().then_some(name)
 }
 
 /// Whether a table in this router's directory has the archive.

@@ -11,8 +11,10 @@ use locks::Mutex;
 use model::{ClusterId, RoundId, TableId, TableName};
 use tokio::sync::{Notify, Semaphore};
 
-use super::absent::Look;
+use super::absent::Seen;
+use super::look::LastLook;
 use super::mark::KnownMark;
+use super::overdue::Remembered;
 use crate::core::admin::Admin;
 
 /// What all backups and jobs in one router share. It outlives sessions.
@@ -35,7 +37,11 @@ pub(crate) struct Backups {
     /// The catalogues that were read last.
     pub(super) catalogues: Mutex<BTreeMap<ClusterId, CachedCatalogue>>,
     /// The last search for tables that only the store has.
-    pub(super) last_look: Mutex<Option<Look>>,
+    pub(super) absent_look: LastLook<Arc<Seen>>,
+    /// The last search for expired backups of deleted tables, with its notices.
+    pub(super) overdue_look: LastLook<Vec<String>>,
+    /// What such searches have read.
+    pub(super) deleted_tables: Mutex<BTreeMap<(ClusterId, TableId), Remembered>>,
     pub(super) round_ids: RoundIds,
     pub(super) mark: KnownMark,
     pub(super) retention_clock: backup::ClockMemory,
@@ -57,7 +63,9 @@ impl Backups {
             import_lists: Listings(Semaphore::new(2)),
             stored_names: Mutex::default(),
             catalogues: Mutex::default(),
-            last_look: Mutex::default(),
+            absent_look: LastLook::new(),
+            overdue_look: LastLook::new(),
+            deleted_tables: Mutex::default(),
             round_ids: RoundIds::new(),
             mark: KnownMark::default(),
             retention_clock: backup::ClockMemory::default(),

@@ -5,6 +5,7 @@ mod inherited;
 mod keys;
 mod large;
 mod lost;
+mod overdue;
 mod periods;
 mod retention;
 mod schedules;
