@@ -13,7 +13,7 @@ mod create;
 mod delays;
 mod delete;
 mod delete_path;
-mod expired;
+mod deleted_tables;
 pub(crate) mod key;
 mod list;
 mod try_store;

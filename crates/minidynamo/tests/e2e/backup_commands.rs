@@ -506,3 +506,31 @@ async fn an_installers_recovery_begins_when_the_upgrade_is_finished() {
     .await;
     assert!(!ok(&cli, "status").await.contains(unused));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_scratch_table_leaves_no_backup_and_the_others_keep_theirs() {
+    let directory = Directory::of_this_test();
+    let flags = "local -port 0 -inMemory --backup-recovery-days 2 --backup-every 3650d";
+    let mut local = Process::new(&directory, "local", flags.split(' '));
+    local.start().await;
+    let cli = Cli::new(local.address());
+    ok(&cli, "create-table orders").await;
+    ok(&cli, "backup enable orders").await;
+    ok(&cli, "restore orders --to orders-check").await;
+    ok(&cli, "backup enable orders-check").await;
+    let kept = until_backups(&cli, "orders", |it| !it.is_empty()).await;
+    until_backups(&cli, "orders-check", |it| !it.is_empty()).await;
+
+    ok(&cli, "delete-table orders-check").await;
+    let delete = "backup delete --deleted-table orders-check";
+    fails(&cli, delete, 2, "add --yes").await;
+    let deleted = ok(&cli, &format!("{delete} --yes")).await;
+    assert_eq!(deleted.lines().count(), 2, "{deleted}");
+    assert_eq!(ok(&cli, "backup list --table orders-check").await, "");
+
+    assert_eq!(
+        ok(&cli, "backup delete --deleted-table orders -y").await,
+        ""
+    );
+    until_backups(&cli, "orders", |it| it == kept).await;
+}

@@ -1,8 +1,8 @@
-//! `backup delete BACKUP|--expired|--path PATH [--yes]`
+//! `backup delete BACKUP|--expired|--deleted-table NAME|--path PATH [--yes]`
 
 use serde_json::json;
 
-use super::{catalog, delete_path, distinct, expired};
+use super::{catalog, delete_path, deleted_tables, distinct};
 use crate::commands::Context;
 use crate::commands::call::{Call, Operation};
 use crate::commands::confirm::{Loss, Question};
@@ -12,15 +12,18 @@ use crate::output;
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// An ARN, or a unique name. A name stands for all tables of its `backup create`
-    #[arg(required_unless_present_any = ["expired", "path"])]
+    #[arg(required_unless_present_any = ["expired", "deleted_table", "path"])]
     backup: Option<String>,
     /// Take all expired backups of this cluster's deleted tables, also their last ones
     #[arg(long, conflicts_with = "backup")]
     expired: bool,
+    /// Take all backups and histories of this cluster's deleted tables with this name
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["backup", "expired", "path"])]
+    deleted_table: Option<String>,
     /// Take the backup, history or catalogue with this PATH in `backup key list`
     #[arg(long, conflicts_with_all = ["backup", "expired"], value_parser = checked_path)]
     path: Option<String>,
-    /// Don't ask for confirmation. Without a terminal, --expired requires it
+    /// Don't ask for confirmation. Without a terminal, --expired and --deleted-table require it
     #[arg(long, short)]
     yes: bool,
 }
@@ -41,19 +44,28 @@ pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
             named.into_iter().cloned().collect(),
             format!("backup {name}"),
         )
+    } else if let Some(table) = &args.deleted_table {
+        (
+            deleted_tables::with_name(context, table).await?,
+            "all backups and histories".to_owned(),
+        )
     } else {
         (
-            expired::find(context).await?,
+            deleted_tables::expired(context).await?,
             "the expired backups".to_owned(),
         )
     };
     if backups.is_empty() {
-        output::remark("no deleted table has an expired backup");
+        output::remark(if args.expired {
+            "no deleted table has an expired backup"
+        } else {
+            "no deleted table with this name has a backup or a history"
+        });
         return Ok(());
     }
     let tables: Vec<_> = backups.iter().map(|it| it.table.clone()).collect();
     let question = format!("Delete {what} of {}?", distinct(&tables).join(", "));
-    let loss = if args.expired {
+    let loss = if args.backup.is_none() {
         Loss::Unnamed
     } else {
         Loss::Named
@@ -63,7 +75,7 @@ pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
         Call::admin(context, Operation::DeleteBackup, &backup.request()).await?;
         if context.json() {
             output::print(&json!({ "arn": backup.arn, "deleted": true }).to_string())?;
-        } else if args.expired {
+        } else if loss == Loss::Unnamed {
             output::print(&format!("deleted {}", backup.label()))?;
         }
     }

@@ -1,11 +1,11 @@
-//! Finds the backups for `backup delete --expired`.
+//! Finds the backups of deleted tables, for `backup delete --expired` and `--deleted-table`.
 //!
 //! The cluster deletes an expired backup once a newer one is sound. A deleted table gets no newer
 //! one. A table that exists keeps its expired backups here too, because they may be its only good ones.
 
 use std::collections::BTreeSet;
 
-use api::v1::ListTablesResponse;
+use api::v1::{ListTablesResponse, TableState};
 use client::Reason;
 use dynamodb::backup::survey::{Request, Standing};
 use serde_json::json;
@@ -17,7 +17,7 @@ use crate::commands::restore::survey::Survey;
 use crate::failure::Failure;
 
 /// The backups of this cluster's deleted tables that have expired by the retention clock.
-pub(super) async fn find(context: &Context) -> Result<Vec<Backup>, Failure> {
+pub(super) async fn expired(context: &Context) -> Result<Vec<Backup>, Failure> {
     let clock = context.client.advance_retention_clock(None).await?;
     let cluster = context.client.backup_cluster().await?;
     let mut backups = catalog::stored(context, &[], json!({})).await?;
@@ -36,6 +36,22 @@ pub(super) async fn find(context: &Context) -> Result<Vec<Backup>, Failure> {
     let lost = lost_tables(context, &cluster).await?;
     backups.retain(|it| it.table_id.as_ref().is_some_and(|id| !lost.contains(id)));
     of_deleted_tables(backups, &context.client.list_tables().await?)
+}
+
+/// The backups and histories of this cluster's deleted tables with this name.
+pub(super) async fn with_name(context: &Context, name: &str) -> Result<Vec<Backup>, Failure> {
+    let cluster = context.client.backup_cluster().await?;
+    let request = json!({ "BackupType": "ALL" });
+    let mut backups = catalog::stored(context, &[name.to_owned()], request).await?;
+    backups.retain(|it| it.cluster == cluster);
+    let listed = context.client.list_tables().await?;
+    let mut tables = listed.tables.iter();
+    if tables.any(|it| it.name == name && it.state() == TableState::Deleting) {
+        return Err(Failure::new(format!(
+            "nothing was deleted, because table {name} is still being deleted: try again when it is gone"
+        )));
+    }
+    of_deleted_tables(backups, &listed)
 }
 
 /// The ids of the tables that ZooKeeper has lost, also if an operator has freed their names.
