@@ -32,8 +32,12 @@ pub struct Retention {
 
 impl Retention {
     fn limit(self, days: u32) -> u64 {
-        self.now_millis
-            .saturating_sub((u64::from(days) + 1).saturating_mul(self.day_millis))
+        self.now_millis.saturating_sub(self.kept_millis(days))
+    }
+
+    /// How far the limit is behind the present.
+    pub(crate) fn kept_millis(self, days: u32) -> u64 {
+        (u64::from(days) + 1).saturating_mul(self.day_millis)
     }
 }
 

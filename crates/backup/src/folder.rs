@@ -277,9 +277,7 @@ impl Folder {
             return Ok(first.iter().any(is_new));
         }
         // In a large archive, a writer adds to the changes or to an incomplete copy, or ends it.
-        let newest = self.newest_changes(0).await?;
-        let end = self.repository.list(&root, &self.path("end"), 1).await?;
-        if newest.listed().map(|it| &it.1).chain(&end).any(is_new) {
+        if self.last_appended().await? >= Some(millis) {
             return Ok(true);
         }
         for copy in self.copies_for(Timestamp::ZERO).await?.incomplete {
@@ -288,6 +286,15 @@ impl Folder {
             }
         }
         Ok(false)
+    }
+
+    /// The date of the newest change file, or of the end.
+    pub(crate) async fn last_appended(&self) -> Result<Option<u64>, Error> {
+        let root = self.id.to_string();
+        let newest = self.newest_changes(0).await?;
+        let end = self.repository.list(&root, &self.path("end"), 1).await?;
+        let files = newest.listed().map(|it| &it.1).chain(&end);
+        Ok(files.map(|it| it.modified_millis).max())
     }
 
     async fn remove_all(&self, folder: &str) -> Result<(), Error> {

@@ -46,6 +46,7 @@
 //! | [`collect`] | removes what is older than the recovery period |
 //! | [`expired`] | finds the scheduled backups that may be deleted |
 //! | [`RetentionClock`] | the time by which those two decide |
+//! | [`forecast`] | until when a history keeps deleted data |
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 #![warn(missing_docs)]
@@ -67,6 +68,7 @@ mod encryption;
 mod envelope;
 mod expiry;
 mod folder;
+mod forecast;
 mod hex;
 pub mod holdings;
 mod keys;
@@ -98,6 +100,7 @@ pub use encryption::{Encryption, PlainFiles, Writing, accepting_line};
 pub use envelope::Keyed;
 pub use expiry::expired;
 pub use folder::Folder;
+pub use forecast::{Fate, Forecast, forecast};
 pub use keys::{BackupKey, KeyFile, KeyId, MAX_KEYS, may_have_secret};
 pub use lines::ChangeLine;
 pub use manifest::{Names, Outline, Unread};

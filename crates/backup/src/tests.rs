@@ -16,6 +16,7 @@ use super::*;
 mod clock;
 mod encryption;
 mod expiry;
+mod forecasts;
 mod forgery;
 mod forks;
 mod large_copies;

@@ -189,6 +189,23 @@ impl Client {
         .await
     }
 
+    /// One page of the backups and histories that may have data which was deleted before a time, in
+    /// milliseconds since the Unix epoch. `after` is empty, or the field `next` of the last page.
+    pub async fn list_backup_ends(
+        &self,
+        before_millis: u64,
+        after: &str,
+    ) -> Result<v1::ListBackupEndsResponse, Error> {
+        self.admin(Kind::Read, |attempt| {
+            let request = attempt.request(v1::ListBackupEndsRequest {
+                before_millis,
+                after: after.to_owned(),
+            });
+            async move { attempt.cluster().list_backup_ends(request).await }
+        })
+        .await
+    }
+
     /// Says what [`Self::delete_backup_files`] would delete, or fails as that would.
     pub async fn examine_backup_files(
         &self,

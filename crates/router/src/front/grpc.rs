@@ -1,6 +1,7 @@
 //! The gRPC services. They translate between protobuf messages and the [`Database`]: one file per
 //! call, or per group of small calls. [`call`] contains what all calls share.
 
+mod backup_ends;
 mod backup_keys;
 mod backup_store;
 pub(crate) mod batch_get;
@@ -247,6 +248,16 @@ impl v1::cluster_server::Cluster for Services {
         let (message, accepted) = self.admin(request)?;
         accepted.respond(
             backup_keys::list(&self.database, &self.backups, message, accepted.call()).await,
+        )
+    }
+
+    async fn list_backup_ends(
+        &self,
+        request: Request<v1::ListBackupEndsRequest>,
+    ) -> Result<Response<v1::ListBackupEndsResponse>, Status> {
+        let (message, accepted) = self.admin(request)?;
+        accepted.respond(
+            backup_ends::list(&self.database, &self.backups, message, accepted.call()).await,
         )
     }
 

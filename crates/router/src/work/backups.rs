@@ -29,6 +29,7 @@
 //! | [`active_key`] | follows and changes the key that encrypts new files | every router |
 //! | [`locked`] | counts the backups that need a locked file | every router |
 //! | [`key_usage`] | lists the keys that the archives need | the router that gets the call |
+//! | [`ends`] | lists the archives that may have deleted data, and until when | the same |
 //! | [`removal`] | deletes an archive or a catalogue by its path | the same |
 //! | [`record`], [`close`] | change a table's archives, and close its shards | both |
 //! | [`changes`] | reads and settles the shards' change logs | any router |
@@ -47,6 +48,7 @@ pub(crate) mod continuous;
 mod copy;
 pub(crate) mod deletion;
 pub(crate) mod describe;
+pub(crate) mod ends;
 mod fork;
 pub(crate) mod key_usage;
 pub(crate) mod load;

@@ -161,6 +161,7 @@ pub fn sample(route: &str) -> (Right, Vec<u8>) {
         | "AdoptBackupStore"
         | "SetBackupEncryption"
         | "ListBackupKeys"
+        | "ListBackupEnds"
         | "DeleteBackupFiles"
         | "AdvanceRetentionClock" => (Operator, Vec::new()),
         "ForgetNode" | "DrainNode" | "OkToStop" | "ReleaseHold" | "RevokeKey" => {

@@ -11,8 +11,7 @@ use crate::core::background::encryption::{BackupEncryption, describe};
 use crate::core::database::Database;
 use crate::core::database::call::Call;
 use crate::work::backups::key_usage::{self, Needs};
-use crate::work::backups::removal::{self, Cure};
-use crate::work::backups::{BackupAdmin, Backups, active_key};
+use crate::work::backups::{BackupAdmin, Backups, active_key, removal};
 
 pub(crate) async fn set(
     database: &Database,
@@ -81,14 +80,9 @@ pub(super) fn encryption(described: BackupEncryption) -> v1::BackupEncryption {
 }
 
 fn archive(needs: Needs) -> v1::ArchiveKeys {
-    let (freed_by, recovery_days) = match needs.cure {
-        Cure::Delete => ("deleting", None),
-        Cure::NewHistory(days) => ("new-history", Some(days)),
-        Cure::Wait => ("waiting", None),
-    };
     v1::ArchiveKeys {
-        freed_by: freed_by.to_owned(),
-        recovery_days,
+        freed_by: needs.cure.name().to_owned(),
+        recovery_days: needs.cure.recovery_days(),
         path: needs.path,
         kind: needs.kind.to_owned(),
         table: needs.table.unwrap_or_default(),

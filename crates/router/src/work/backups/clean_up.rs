@@ -118,6 +118,36 @@ async fn may_be_lost(admin: &BackupAdmin, table: TableId) -> Result<bool, Error>
     Ok(catalogue.is_some_and(|it| it.contents.tables.contains_key(&table)))
 }
 
+/// How long one of the cluster's archives keeps its files. `None` if they all must stay.
+pub(super) async fn retention_of(
+    admin: &BackupAdmin,
+    id: ArchiveId,
+    now_millis: u64,
+) -> Option<Retention> {
+    let table = admin.directory.snapshot().by_id(id.table).cloned();
+    // The history of a table that ZooKeeper has lost would count as ended.
+    if table.is_none()
+        && may_be_lost(admin, id.table).await.unwrap_or(true)
+        && !mutant!(GcOfLostTable)
+    {
+        return None;
+    }
+    let archive = table.and_then(|it| it.value.features.backups.archive(id.number));
+    Some(Retention {
+        days: archive.map(|it| it.recovery_days.unwrap_or(backup::MAX_RECOVERY_DAYS)),
+        ..retention_after_end(admin, now_millis)
+    })
+}
+
+/// The same for an archive that no table writes.
+pub(super) fn retention_after_end(admin: &BackupAdmin, now_millis: u64) -> Retention {
+    Retention {
+        now_millis,
+        day_millis: admin.options.timing.backups.day.as_millis() as u64,
+        days: None,
+    }
+}
+
 impl Pass<'_> {
     async fn visit(&mut self, table: (ClusterId, TableId)) -> Result<(), Error> {
         let archives = self.repository.archives_from(table, 0, usize::MAX).await?;
@@ -146,19 +176,8 @@ impl Pass<'_> {
         let Some(failures) = &mut self.collection else {
             return;
         };
-        let table = self.admin.directory.snapshot().by_id(id.table).cloned();
-        // The history of a table that ZooKeeper has lost would count as ended.
-        if table.is_none()
-            && may_be_lost(self.admin, id.table).await.unwrap_or(true)
-            && !mutant!(GcOfLostTable)
-        {
+        let Some(retention) = retention_of(self.admin, id, self.now_millis).await else {
             return;
-        }
-        let archive = table.and_then(|it| it.value.features.backups.archive(id.number));
-        let retention = Retention {
-            now_millis: self.now_millis,
-            day_millis: self.admin.options.timing.backups.day.as_millis() as u64,
-            days: archive.map(|it| it.recovery_days.unwrap_or(backup::MAX_RECOVERY_DAYS)),
         };
         if let Err(error) = backup::collect(&self.repository.folder(id), retention).await {
             warn!(archive = %id, %error, "can't collect the garbage of an archive");

@@ -40,6 +40,24 @@ pub(crate) enum Cure {
     Wait,
 }
 
+impl Cure {
+    /// The field `freed_by` in messages.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Delete => "deleting",
+            Self::NewHistory(_) => "new-history",
+            Self::Wait => "waiting",
+        }
+    }
+
+    pub(crate) fn recovery_days(self) -> Option<u32> {
+        match self {
+            Self::NewHistory(days) => Some(days),
+            Self::Delete | Self::Wait => None,
+        }
+    }
+}
+
 /// For an archive, with the table of this cluster that writes it as its history.
 pub(super) fn cure_of_archive(
     admin: &Admin,

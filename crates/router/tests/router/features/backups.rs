@@ -1,6 +1,7 @@
 //! Backups and restores, with a backup store in memory.
 
 mod catalogue;
+mod ends;
 mod inherited;
 mod keys;
 mod large;

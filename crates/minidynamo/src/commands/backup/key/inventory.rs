@@ -118,17 +118,28 @@ impl Inventory {
     }
 }
 
-/// The commands that free the keys of an archive, in order. None for a way that is not known here.
+/// The commands that free the keys of an archive.
 pub(crate) fn commands(archive: &ArchiveKeys) -> Vec<String> {
-    let delete = format!("minidynamo backup delete --path {}", archive.path);
+    removal_commands(
+        &archive.path,
+        &archive.table,
+        &archive.freed_by,
+        archive.recovery_days,
+    )
+}
+
+/// The commands that remove an archive, in order. None for a way that is not known here.
+pub(crate) fn removal_commands(
+    path: &str,
+    table: &str,
+    freed_by: &str,
+    recovery_days: Option<u32>,
+) -> Vec<String> {
+    let delete = format!("minidynamo backup delete --path {path}");
     // No character in a table's name needs quotes, but the first may be that of a flag.
-    let dashes = if archive.table.starts_with('-') {
-        "-- "
-    } else {
-        ""
-    };
-    let table = format!("{dashes}{}", archive.table);
-    match (archive.freed_by.as_str(), archive.recovery_days) {
+    let dashes = if table.starts_with('-') { "-- " } else { "" };
+    let table = format!("{dashes}{table}");
+    match (freed_by, recovery_days) {
         ("deleting", _) => vec![delete],
         ("new-history", Some(days)) => vec![
             format!("minidynamo backup disable {table}"),
