@@ -1,5 +1,6 @@
 //! The command-line arguments.
 
+pub mod groups;
 pub mod usage;
 
 use std::ffi::OsString;
@@ -61,7 +62,7 @@ impl Cli {
             let flags = arguments.split_off(2).into_iter();
             arguments.extend(flags.map(config::local::with_two_dashes));
         }
-        let mut definition = Self::definition();
+        let mut definition = groups::in_help(Self::definition());
         let matches = definition.try_get_matches_from_mut(arguments);
         let matches = matches.map_err(usage::with_fitting_suggestions)?;
         let mut cli = Self::from_arg_matches(&matches)?;
@@ -113,6 +114,7 @@ pub(crate) fn wants_json(arguments: &[OsString]) -> bool {
     arguments.windows(2).any(follows) || arguments.iter().any(|word| word == "--output=json")
 }
 
+// Each command also needs a place in `groups::GROUPS`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Run a whole cluster in this process

@@ -135,6 +135,16 @@ fn help_and_version_go_to_standard_output() {
 }
 
 #[test]
+fn the_help_groups_the_commands_and_the_completions_have_them() {
+    let help = run(&["--help"]).stdout;
+    assert!(text(&help).contains("\n\nManage tables:\n  create-table  "));
+    for shell in ["bash", "zsh", "fish"] {
+        let script = run(&["completions", shell]).stdout;
+        assert!(text(&script).contains("create-table"), "{shell}");
+    }
+}
+
+#[test]
 fn the_version_names_the_commit_where_git_knows_it() {
     let mut git = std::process::Command::new("git");
     git.args(["--git-dir=../../.git", "rev-parse", "--short=8", "HEAD"]);

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use clap::{Arg, Command, CommandFactory};
 use minidynamo::cli::Cli;
+use minidynamo::cli::groups::GROUPS;
 
 use super::{check_page, markdown, row};
 
@@ -93,6 +94,20 @@ fn section(command: &Command, global: &str, shared: &str) -> String {
     text
 }
 
+/// A row for each command. The first one of a group names the task.
+fn list(cli: &Command) -> String {
+    let mut rows = String::new();
+    for group in GROUPS {
+        let mut task = group.task;
+        for name in group.commands {
+            let about = cli.find_subcommand(name).unwrap().get_about().unwrap();
+            writeln!(rows, "| {task} | [`{name}`](#{name}) | {about} |").unwrap();
+            task = "";
+        }
+    }
+    rows
+}
+
 #[test]
 fn the_page_of_commands_is_current() {
     let mut cli = Cli::command().disable_help_subcommand(true);
@@ -105,16 +120,14 @@ fn the_page_of_commands_is_current() {
     rows.sort();
     let repeated = rows.chunk_by(PartialEq::eq).filter_map(|it| it.get(1));
     let shared: String = repeated.cloned().collect();
-    let (mut list, mut sections) = (String::new(), String::new());
-    for command in subcommands(&cli) {
-        let (name, about) = (command.get_name(), command.get_about().unwrap());
-        writeln!(list, "| [`{name}`](#{name}) | {about} |").unwrap();
-        sections += &section(command, &global, &shared);
-    }
+    let list = list(&cli);
+    let sections: String = subcommands(&cli)
+        .map(|it| section(it, &global, &shared))
+        .collect();
     let body = format!(
         "`minidynamo COMMAND --help` prints the same, and `minidynamo --version` prints the \
          version. [Errors](errors.md) lists the exit codes.\n\n\
-         | command | what it does |\n|---|---|\n{list}\n\
+         | task | command | what it does |\n|---|---|---|\n{list}\n\
          ## Options for commands that talk to a cluster\n\n{HEAD}{global}\n{sections}\
          ## Options that processes share\n\n\
          Most of these are also [settings](settings.md) of the configuration file.\n\n{HEAD}{shared}"
