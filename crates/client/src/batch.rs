@@ -48,7 +48,7 @@ impl Client {
                 consistent: consistency == Consistency::Strong,
             };
             async move {
-                let answer = call(self.routers(), Kind::Read, timeout, |attempt| {
+                let answer = call(self, Kind::Read, timeout, |attempt| {
                     let request = attempt.request(message.clone());
                     async move { attempt.key_value().batch_get(request).await }
                 });
@@ -90,7 +90,7 @@ impl Client {
         self.batch(Kind::Write, items, |items, timeout| {
             let message = v1::BatchPutRequest { items };
             async move {
-                let answer = call(self.routers(), Kind::Write, timeout, |attempt| {
+                let answer = call(self, Kind::Write, timeout, |attempt| {
                     let request = attempt.request(message.clone());
                     async move { attempt.key_value().batch_put(request).await }
                 });
@@ -123,7 +123,7 @@ impl Client {
         let deadline = started + self.data_timeout();
         let mut results: Vec<Option<Result<T, Error>>> = entries.iter().map(|_| None).collect();
         let mut pending: Vec<(usize, History)> = (0..entries.len())
-            .map(|index| (index, History::new(kind, self.routers().len())))
+            .map(|index| (index, self.history(kind)))
             .collect();
         let mut first = true;
         loop {

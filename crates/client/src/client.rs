@@ -13,7 +13,7 @@ use model::{Condition, RequestId, limits};
 
 use crate::address::Address;
 use crate::retry::{Attempt, call};
-use crate::retry_policy::Kind;
+use crate::retry_policy::{History, Kind};
 use crate::routers::Routers;
 use crate::{Error, Security};
 
@@ -87,6 +87,7 @@ pub struct Client {
     shared: Arc<Shared>,
     data_timeout: Duration,
     admin_timeout: Duration,
+    retries_overload: bool,
 }
 
 #[derive(Debug)]
@@ -145,6 +146,7 @@ impl Client {
             }),
             data_timeout: options.data_timeout.min(MAX_DATA_TIMEOUT),
             admin_timeout: options.admin_timeout.min(MAX_ADMIN_TIMEOUT),
+            retries_overload: true,
         })
     }
 
@@ -152,9 +154,20 @@ impl Client {
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self {
-            shared: Arc::clone(&self.shared),
             data_timeout: timeout.min(MAX_DATA_TIMEOUT),
             admin_timeout: timeout.min(MAX_ADMIN_TIMEOUT),
+            ..self.clone()
+        }
+    }
+
+    /// Returns the same client, but it reports `OVERLOADED` at once, with the pause that the router
+    /// asks for. A caller can then wait for longer than a deadline, and each of its attempts has a
+    /// whole one. The client still retries a write that may have been applied.
+    #[must_use]
+    pub fn without_overload_retries(&self) -> Self {
+        Self {
+            retries_overload: false,
+            ..self.clone()
         }
     }
 
@@ -310,12 +323,19 @@ impl Client {
         &self.shared.routers
     }
 
+    /// The history of a new request.
+    pub(crate) fn history(&self, kind: Kind) -> History {
+        let mut history = History::new(kind, self.routers().len());
+        history.retries_overload = self.retries_overload;
+        history
+    }
+
     pub(crate) async fn admin<T, F, A>(&self, kind: Kind, send: F) -> Result<T, Error>
     where
         F: Fn(Attempt) -> A,
         A: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     {
-        let answered = call(self.routers(), kind, self.admin_timeout, send).await?;
+        let answered = call(self, kind, self.admin_timeout, send).await?;
         Ok(answered.answer)
     }
 }

@@ -23,7 +23,7 @@ impl Client {
             operation: operation.to_owned(),
             body: Bytes::copy_from_slice(request.as_bytes()),
         };
-        let answered = call(self.routers(), kind, self.data_timeout(), |attempt| {
+        let answered = call(self, kind, self.data_timeout(), |attempt| {
             let request = attempt.request(message.clone());
             async move { attempt.key_value().dynamodb(request).await }
         });

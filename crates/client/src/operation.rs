@@ -29,7 +29,7 @@ impl Client {
     ) -> Result<T, Error> {
         let timeout = self.data_timeout();
         let send = |attempt: Attempt| attempt.carry(question.clone());
-        let answered = repeat(self.routers(), kind, timeout, send).await?;
+        let answered = repeat(self, kind, timeout, send).await?;
         pick(answered.answer).ok_or_else(|| {
             let message = "the answer does not match the request";
             malformed(kind, message, &self.routers().addresses())

@@ -11,11 +11,11 @@ use model::limits::MAX_MESSAGE_BYTES;
 use tokio::time::{Instant, timeout_at};
 use tonic::{Request, Response, Status};
 
-use crate::Error;
 use crate::address::Address;
 use crate::connection::{OpenError, Requests};
 use crate::retry_policy::{Failure, History, Kind, Next};
 use crate::routers::{Connection, Router, Routers};
+use crate::{Client, Error};
 
 /// One attempt: its connection and its deadline.
 pub(crate) struct Attempt {
@@ -60,7 +60,7 @@ pub(crate) struct Answered<T> {
 
 /// Repeats a call until it gets a final answer or its deadline passes.
 pub(crate) async fn call<T, F, Fut>(
-    routers: &Routers,
+    client: &Client,
     kind: Kind,
     timeout: Duration,
     send: F,
@@ -77,12 +77,12 @@ where
             answer.map_err(|status| Failure::of(&status, &address.to_string()))
         }
     };
-    repeat(routers, kind, timeout, send).await
+    repeat(client, kind, timeout, send).await
 }
 
 /// Like [`call`], for any way of sending the request.
 pub(crate) async fn repeat<T, F, Fut>(
-    routers: &Routers,
+    client: &Client,
     kind: Kind,
     timeout: Duration,
     send: F,
@@ -93,7 +93,8 @@ where
 {
     let started = Instant::now();
     let deadline = started + timeout;
-    let mut history = History::new(kind, routers.len());
+    let routers = client.routers();
+    let mut history = client.history(kind);
     loop {
         let (position, router) = routers.current();
         let failure = match attempt(router, deadline, &send).await {

@@ -130,6 +130,8 @@ pub(crate) struct History {
     kind: Kind,
     /// The number of routers that the client knows.
     routers: usize,
+    /// `false` if the caller itself waits after `OVERLOADED`.
+    pub(crate) retries_overload: bool,
     /// Some attempt may have been applied. Never changes back to `false`.
     maybe_applied: bool,
     /// Some attempt was sent and got no answer.
@@ -151,6 +153,7 @@ impl History {
         Self {
             kind,
             routers,
+            retries_overload: true,
             maybe_applied: false,
             unanswered: false,
             last: None,
@@ -225,6 +228,7 @@ impl History {
 
     fn after_answer(&mut self, error: &api::Error, unresolved: bool) -> Next {
         match error.reason {
+            Reason::Overloaded if !self.retries_overload && !unresolved => Next::End,
             Reason::NoLeader | Reason::ShardNotHosted | Reason::Overloaded => {
                 self.again(error.retry_after, false)
             }
@@ -481,6 +485,23 @@ mod tests {
                 elsewhere: false
             }
         );
+    }
+
+    #[test]
+    fn a_caller_that_waits_itself_gets_an_overload_at_once_unless_its_write_is_in_doubt() {
+        let history = || History {
+            retries_overload: false,
+            ..History::new(Kind::Write, 1)
+        };
+        let mut certain = history();
+        assert!(is_again(certain.failed(answer(Reason::NoLeader))));
+        assert_eq!(certain.failed(answer(Reason::Overloaded)), Next::End);
+        let error = certain.into_error("r", WAITED);
+        assert_eq!(error.reason(), Some(Reason::Overloaded));
+
+        let mut in_doubt = history();
+        assert!(is_again(in_doubt.failed(lost())));
+        assert!(is_again(in_doubt.failed(answer(Reason::Overloaded))));
     }
 
     #[test]

@@ -47,7 +47,7 @@ impl Client {
             segment,
             total_segments,
         };
-        let answered = call(self.routers(), Kind::Read, self.data_timeout(), |attempt| {
+        let answered = call(self, Kind::Read, self.data_timeout(), |attempt| {
             let request = attempt.request(message.clone());
             async move { attempt.key_value().scan(request).await }
         });
