@@ -140,8 +140,13 @@ impl ClientArgs {
             && grpc_port::is_local(DYNAMODB_LISTEN)
     }
 
-    /// Adds how to reach `local`, if the default router was not reached.
+    /// Adds the option that may help: `--timeout` after throttling, or the address of `local` if
+    /// the default router was not reached.
     pub(crate) fn explain(&self, failure: Failure) -> Failure {
+        // A failure without a message is printed already.
+        if failure.is(client::Reason::Overloaded) && !failure.message.is_empty() {
+            return failure.with_advice("--timeout sets how long the command waits");
+        }
         let unreached = failure.details.get(ROUTERS);
         if self.router.is_empty() && unreached.is_some_and(|it| it == DEFAULT_ROUTER) {
             return failure.with_advice(&format!(
@@ -168,4 +173,24 @@ pub enum OutputFormat {
     Text,
     /// For scripts
     Json,
+}
+
+#[cfg(test)]
+mod tests {
+    use client::Reason;
+
+    use super::*;
+    use crate::cli::Cli;
+
+    #[test]
+    fn a_command_that_throttling_has_ended_names_the_timeout() {
+        let args = Cli::read(["minidynamo", "export", "people"])
+            .unwrap()
+            .client;
+        let message = |failure| args.explain(failure).message;
+        let throttled = Failure::of(Reason::Overloaded, "why");
+        assert!(message(throttled.clone()).starts_with("why; --timeout "));
+        assert_eq!(message(throttled.reported()), "");
+        assert_eq!(message(Failure::of(Reason::NoQuorum, "why")), "why");
+    }
 }

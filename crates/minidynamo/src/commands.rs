@@ -41,6 +41,7 @@ pub mod sql;
 pub mod status;
 pub mod stop_now;
 pub mod sync;
+mod throttle;
 pub mod top;
 pub mod transact_get;
 pub mod transact_put;
@@ -58,6 +59,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use self::throttle::Throttle;
 use crate::client_args::{ClientArgs, OutputFormat};
 use crate::failure::Failure;
 
@@ -72,6 +74,8 @@ pub struct Context {
     pub admin_timeout: Duration,
     /// The flags with which another command reaches the same cluster.
     connection_flags: Vec<String>,
+    /// For the requests of a command that reads or writes many items.
+    throttle: Throttle,
 }
 
 impl Context {
@@ -92,6 +96,7 @@ impl Context {
             data_timeout: options.data_timeout,
             admin_timeout: options.admin_timeout,
             connection_flags: args.connection_flags(),
+            throttle: Throttle::new(options.admin_timeout, args.output),
         })
     }
 

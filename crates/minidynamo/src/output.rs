@@ -24,6 +24,7 @@ pub(crate) mod units;
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
+use crate::client_args::OutputFormat;
 use crate::failure::Failure;
 
 /// A line that warns about stale data. Empty if the data is current.
@@ -56,6 +57,14 @@ fn lines(text: &str) -> String {
 /// Prints a remark and a newline on standard error.
 pub fn remark(text: &str) {
     print_to_stderr(&format!("{text}\n"));
+}
+
+/// Like [`remark`], but as a line of JSON if that is the format.
+pub(crate) fn remark_in(format: OutputFormat, text: &str) {
+    match format {
+        OutputFormat::Text => remark(text),
+        OutputFormat::Json => remark(&serde_json::json!({ "remark": text }).to_string()),
+    }
 }
 
 /// Escapes control characters on a terminal. Ignores errors, because standard error may be closed.

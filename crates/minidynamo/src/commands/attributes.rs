@@ -96,7 +96,7 @@ impl ItemTable {
     /// starts.
     pub(super) async fn page(
         &self,
-        client: &Client,
+        context: &Context,
         after: Option<&Value>,
         limit: Option<u32>,
         consistent: bool,
@@ -108,7 +108,8 @@ impl ItemTable {
         if let Some(limit) = limit {
             request["Limit"] = limit.into();
         }
-        let mut page = Call::new(client, Operation::Scan, &request).await?;
+        let call = Call::new(&context.client, Operation::Scan, &request);
+        let mut page = call.waiting_out(&context.throttle).await?;
         let items = match page["Items"].take() {
             Value::Array(items) => items,
             _ => Vec::new(),

@@ -3,6 +3,7 @@
 //! A [`Failure`] of a call has the exception and the cause, so no command reads a message. The
 //! client retries within its timeout. A long command can also [wait](Call::repeated_for) for a router
 //! to return. After an unknown outcome, both repeat only what [`client::is_repeatable`] allows.
+//! A command for many items [waits out](Call::waiting_out) a rate limit.
 
 pub(super) mod batch;
 pub(super) mod fallback;
@@ -24,6 +25,7 @@ use tokio::time::{Instant, sleep};
 pub(super) use triggers::Operation as TriggerOperation;
 
 use super::Context;
+use super::throttle::Throttle;
 use crate::failure::Failure;
 
 /// The pauses between the attempts of a call, before jitter.
@@ -53,6 +55,17 @@ pub(super) struct Call {
     operation: &'static str,
     request: String,
     repeat_for: Duration,
+    throttling: Throttling,
+}
+
+/// Who waits if the cluster throttles a call.
+enum Throttling {
+    /// The client, within its timeout.
+    Client,
+    /// The call, as long as the command makes progress.
+    Call(Throttle),
+    /// The caller. The call only notes how it has ended.
+    Caller(Throttle),
 }
 
 impl Call {
@@ -63,6 +76,7 @@ impl Call {
             operation: operation.name(),
             request: request.to_string(),
             repeat_for: Duration::ZERO,
+            throttling: Throttling::Client,
         }
     }
 
@@ -73,6 +87,7 @@ impl Call {
             operation: operation.name(),
             request: item_file::with_exponents(request.as_bytes()).unwrap_or(request),
             repeat_for: Duration::ZERO,
+            throttling: Throttling::Client,
         }
     }
 
@@ -86,6 +101,21 @@ impl Call {
     /// counts from the first failure, so that a router that hangs does not use it up.
     pub(super) fn repeated_for(mut self, limit: Duration) -> Self {
         self.repeat_for = limit;
+        self
+    }
+
+    /// Tries again while the cluster throttles it, as long as the command makes progress.
+    pub(super) fn waiting_out(mut self, throttle: &Throttle) -> Self {
+        self.client = self.client.without_overload_retries();
+        self.throttling = Throttling::Call(throttle.clone());
+        self
+    }
+
+    /// Fails at once if the cluster throttles it. For a caller that waits itself, because its next
+    /// request differs.
+    pub(super) fn noted_by(mut self, throttle: &Throttle) -> Self {
+        self.client = self.client.without_overload_retries();
+        self.throttling = Throttling::Caller(throttle.clone());
         self
     }
 
@@ -105,8 +135,20 @@ impl Call {
 
     /// Returns the response as it is. That of `TagResource` is empty, which is no JSON.
     pub(super) async fn send(&self) -> Result<Bytes, Failure> {
-        let attempt = || self.client.dynamodb(self.operation, &self.request);
-        self.repeat(attempt).await
+        self.repeat(|| self.attempt()).await
+    }
+
+    async fn attempt(&self) -> Result<Bytes, client::Error> {
+        let send = || self.client.dynamodb(self.operation, &self.request);
+        match &self.throttling {
+            Throttling::Client => send().await,
+            Throttling::Call(throttle) => throttle.wait_out(send).await,
+            Throttling::Caller(throttle) => {
+                let result = send().await;
+                throttle.note(&result);
+                result
+            }
+        }
     }
 
     async fn repeat<F>(&self, attempt: impl Fn() -> F) -> Result<Bytes, Failure>
@@ -123,7 +165,9 @@ impl Call {
             };
             is_in_doubt |= failure.is(Reason::OutcomeUnknown);
             let waited = first_failure.get_or_insert_with(Instant::now).elapsed();
-            if !self.may_repeat_after(&failure) || waited >= self.repeat_for {
+            let has_waited_out =
+                matches!(self.throttling, Throttling::Call(_)) && failure.is(Reason::Overloaded);
+            if !self.may_repeat_after(&failure) || has_waited_out || waited >= self.repeat_for {
                 return Err(if is_in_doubt {
                     in_doubt(failure)
                 } else {

@@ -7,7 +7,6 @@ use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use client::Client;
 use serde_json::{Value, json};
 
 use super::Context;
@@ -71,7 +70,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     }
     let mut progress = Progress::new("exported");
     loop {
-        let page = scan(&context.client, &args.table, after.as_ref()).await;
+        let page = scan(context, &args.table, after.as_ref()).await;
         let page = page.map_err(|failure| match &after {
             Some(key) => failure.with_advice(&format!("continue with --after {}", quoted(key))),
             None => failure,
@@ -90,12 +89,13 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
 }
 
 /// Reads the page after this key, with every write that was confirmed before.
-async fn scan(client: &Client, table: &str, after: Option<&Value>) -> Result<Page, Failure> {
+async fn scan(context: &Context, table: &str, after: Option<&Value>) -> Result<Page, Failure> {
     let mut request = json!({ "TableName": table, "ConsistentRead": true });
     if let Some(after) = after {
         request["ExclusiveStartKey"] = after.clone();
     }
-    Call::new(client, Operation::Scan, &request).parsed().await
+    let call = Call::new(&context.client, Operation::Scan, &request);
+    call.waiting_out(&context.throttle).parsed().await
 }
 
 /// A key as one word for any shell. JSON's escapes replace what a shell, a terminal or the line of

@@ -168,10 +168,11 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let (paths, mut options) = args.into_options()?;
     let input = Input::find(&paths).map_err(|error| Failure::usage(error.message))?;
     let mut import = Import::new(&context.client, is_dry);
+    import.throttle = context.throttle.clone();
     import.existing = existing;
     import.losses = losses;
     import.continue_after_skipped(&mut options);
-    let input = csv::choose_types(&context.client, input, &mut options).await?;
+    let input = csv::choose_types(context, input, &mut options).await?;
     let (bar, bytes_read) = (progress_bar(input.bytes()), input.bytes_read());
     let show = |items: usize| {
         bar.set_position(bytes_read.load(Ordering::Relaxed));

@@ -51,7 +51,7 @@ pub(super) fn consistent<'a>(
         let Some(mut request) = request else {
             return Ok(None);
         };
-        let call = Call::new(&context.client, operation, &request);
+        let call = Call::new(&context.client, operation, &request).waiting_out(&context.throttle);
         let page = call.repeated_for(context.admin_timeout).parsed().await;
         let mut page: Page = page.map_err(Failure::without_codes)?;
         let next = page.last_evaluated_key.take().map(|key| {

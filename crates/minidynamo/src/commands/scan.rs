@@ -51,8 +51,10 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         let table = ItemTable::of(&args.table, &described);
         return items(&table, &scan, Some(&left_out), context).await;
     }
+    let client = context.client.without_overload_retries();
     loop {
-        let page = match context.client.scan(&args.table, &scan).await {
+        let attempt = || client.scan(&args.table, &scan);
+        let page = match context.throttle.wait_out(attempt).await {
             Ok(page) => page,
             Err(error) => {
                 let table = ItemTable::instead_of(error, context, &args.table).await?;
@@ -96,7 +98,7 @@ async fn items(
     let consistent = scan.consistency == Consistency::Strong;
     loop {
         let page_limit = limit.filter(|_| left_out.is_none());
-        let page = table.page(&context.client, after.as_ref(), page_limit, consistent);
+        let page = table.page(context, after.as_ref(), page_limit, consistent);
         let (found, next) = page.await?;
         let mut items = Vec::new();
         for item in found {

@@ -160,6 +160,7 @@ async fn execute(statement: &Statement, args: &Args, context: &Context) -> Resul
     };
     let ended = loop {
         let call = Call::new(&context.client, Operation::ExecuteStatement, &request);
+        let call = call.waiting_out(&context.throttle);
         let response = match call.send().await {
             Ok(response) => response,
             Err(failure) => break Err(Mistake::new(failure, &statement.text)),

@@ -198,11 +198,7 @@ async fn report_left_out(
             "index {index} leaves out items whose values don't fit its key, and {why}: {list} lists them"
         ),
     };
-    output::remark(&if context.json() {
-        json!({ "remark": remark }).to_string()
-    } else {
-        remark
-    });
+    output::remark_in(context.format, &remark);
     counted.ok()
 }
 

@@ -67,6 +67,7 @@ mod tables;
 mod takeover;
 mod terminal;
 mod three_machines;
+mod throttling;
 mod transaction_edges;
 mod transactions;
 mod triggers;

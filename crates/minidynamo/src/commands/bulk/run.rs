@@ -280,11 +280,7 @@ impl<'a> Run<'a> {
     }
 
     pub(super) fn remark(&self, text: &str) {
-        if self.context.json() {
-            output::remark(&json!({ "remark": text }).to_string());
-        } else {
-            output::remark(text);
-        }
+        output::remark_in(self.context.format, text);
     }
 }
 

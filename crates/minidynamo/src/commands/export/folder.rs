@@ -69,7 +69,7 @@ async fn write(
         let mut table = writer.table(&name, definition).map_err(failed)?;
         let (mut after, mut progress) = (None, Progress::new("exported"));
         loop {
-            let page = scan(&context.client, &name, after.as_ref()).await?;
+            let page = scan(context, &name, after.as_ref()).await?;
             for item in &page.items {
                 table.add(item.get()).map_err(failed)?;
             }

@@ -1,10 +1,11 @@
 //! The flags for CSV, and the choice of its columns' types before the first write.
 
-use client::{Client, Reason};
+use client::Reason;
 use serde_json::{Value, json};
 use transfer::{Csv, Decimal, Encoding, Format, Input, Kind, Options, Schema};
 
 use super::tables;
+use crate::commands::Context;
 use crate::commands::call::{Call, Operation};
 use crate::failure::Failure;
 use crate::output;
@@ -78,7 +79,7 @@ fn encoding(name: &str) -> Result<&'static Encoding, &'static str> {
 
 /// Reads the files once, puts the choice into `options`, and prints it.
 pub(super) async fn choose_types(
-    client: &Client,
+    context: &Context,
     mut input: Input,
     options: &mut Options,
 ) -> Result<Input, Failure> {
@@ -89,7 +90,7 @@ pub(super) async fn choose_types(
         let text = "a CSV names no table: give one as the first argument";
         return Err(Failure::usage(text));
     };
-    let schema = match tables::describe(client, table).await {
+    let schema = match tables::describe(&context.client, table).await {
         Err(failure) if failure.reason == Reason::TableNotFound.as_str() => {
             return Err(failure.with_advice(&format!("create the table {table} first")));
         }
@@ -111,7 +112,7 @@ pub(super) async fn choose_types(
     if survey.needs_sample() {
         let advice = "to import without a look at the table's items, name all columns in \
                       --types, or add --all-text";
-        let sampled = sample(client, table).await;
+        let sampled = sample(context, table).await;
         items = sampled.map_err(|failure| failure.with_advice(advice))?;
     }
     csv.choices = survey.choose(csv, &items).map_err(refused)?;
@@ -121,12 +122,13 @@ pub(super) async fn choose_types(
     Ok(input)
 }
 
-async fn sample(client: &Client, table: &str) -> Result<Vec<Value>, Failure> {
+async fn sample(context: &Context, table: &str) -> Result<Vec<Value>, Failure> {
     let mut request = json!({ "TableName": table, "ConsistentRead": true });
     let mut items = Vec::new();
     for _ in 0..SAMPLE_PAGES {
         request["Limit"] = (SAMPLE_ITEMS - items.len()).into();
-        let mut page = Call::new(client, Operation::Scan, &request).await?;
+        let call = Call::new(&context.client, Operation::Scan, &request);
+        let mut page = call.waiting_out(&context.throttle).await?;
         if let Value::Array(found) = page["Items"].take() {
             items.extend(found);
         }

@@ -4,19 +4,18 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use client::{Client, Condition};
 use model::limits::{MAX_ITEM_BYTES, MAX_PLAIN_ITEM_BYTES, MAX_VALUE_BYTES};
 use serde_json::Value;
-
-use crate::failure::Failure;
 
 /// A value up to this size fits into DynamoDB's limit with any key.
 const ALWAYS_FITS: usize = MAX_ITEM_BYTES - (MAX_PLAIN_ITEM_BYTES - MAX_VALUE_BYTES);
 
 /// What a put of gRPC writes.
 pub(super) struct Plain {
-    key: Vec<u8>,
-    value: Vec<u8>,
+    key: Bytes,
+    value: Bytes,
     expires: Option<SystemTime>,
 }
 
@@ -36,28 +35,24 @@ impl Plain {
             return None;
         }
         Some(Self {
-            key: STANDARD.decode(item["key"]["B"].as_str()?).ok()?,
-            value: STANDARD.decode(value).ok()?,
+            key: STANDARD.decode(item["key"]["B"].as_str()?).ok()?.into(),
+            value: STANDARD.decode(value).ok()?.into(),
             expires,
         })
     }
 
     pub(super) async fn put(
-        self,
+        &self,
         client: &Client,
         table: &str,
         condition: Condition,
-    ) -> Result<(), Failure> {
-        let Self {
-            key,
-            value,
-            expires,
-        } = self;
-        match expires {
+    ) -> Result<u64, client::Error> {
+        let key = self.key.clone();
+        let value = self.value.clone();
+        match self.expires {
             Some(at) => client.put_expiring(table, key, value, condition, at).await,
             None => client.put_if(table, key, value, condition).await,
-        }?;
-        Ok(())
+        }
     }
 }
 

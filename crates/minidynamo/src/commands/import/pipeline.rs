@@ -15,6 +15,7 @@ use super::losses::{Losses, Reading};
 use super::seed::progress::Progress;
 use super::write::{Existing, Writer};
 use super::{left_out, local_only, mappings, tables, write};
+use crate::commands::throttle::Throttle;
 use crate::failure::Failure;
 
 /// How many requests run at the same time.
@@ -25,6 +26,7 @@ const MAX_BYTES: usize = 4 << 20;
 /// An import, and how far it has come.
 pub(super) struct Import<'a> {
     pub(super) client: &'a Client,
+    pub(super) throttle: Throttle,
     is_dry: bool,
     pub(super) losses: Losses,
     pub(super) existing: Existing,
@@ -109,6 +111,7 @@ impl<'a> Import<'a> {
     pub(super) fn new(client: &'a Client, is_dry: bool) -> Self {
         Self {
             client,
+            throttle: Throttle::silent(),
             is_dry,
             existing: Existing::Refuse,
             remedy: None,
@@ -247,6 +250,7 @@ impl<'a> Import<'a> {
         batch: Batch,
     ) -> impl Future<Output = Result<(Batch, usize), Failure>> + use<'a> {
         let client = self.client;
+        let throttle = self.throttle.clone();
         let is_dry = self.is_dry;
         let existing = self.existing;
         let table = self.tables.get(&batch.table);
@@ -259,6 +263,7 @@ impl<'a> Import<'a> {
             }
             let writer = Writer {
                 client,
+                throttle: &throttle,
                 table: &batch.table,
                 keys: &keys,
                 existing,

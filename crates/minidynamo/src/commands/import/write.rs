@@ -20,6 +20,7 @@ use super::batches::Entry;
 use super::large::Plain;
 use crate::commands::call::batch::{Batch, may_pass};
 use crate::commands::call::{Call, Operation, parse};
+use crate::commands::throttle::Throttle;
 use crate::failure::Failure;
 
 /// Pause before items are sent again that the cluster could not take: initial and maximum.
@@ -58,6 +59,7 @@ impl Existing {
 /// Writes to one table.
 pub(super) struct Writer<'a> {
     pub(super) client: &'a Client,
+    pub(super) throttle: &'a Throttle,
     pub(super) table: &'a str,
     /// The names of the partition key and the sort key.
     pub(super) keys: &'a [String],
@@ -101,7 +103,10 @@ impl Writer<'_> {
             Existing::Overwrite => Condition::Always,
             Existing::Keep => Condition::NotExists,
         };
-        let is_skipped = has_failed_condition(plain.put(self.client, self.table, condition).await)?;
+        let client = self.client.without_overload_retries();
+        let put = || plain.put(&client, self.table, condition.clone());
+        let written = self.throttle.wait_out(put).await;
+        let is_skipped = has_failed_condition(written.map_err(Failure::from))?;
         Ok(Vec::from_iter(is_skipped.then_some(entry)))
     }
 
@@ -146,7 +151,7 @@ impl Writer<'_> {
                     open.push(outcome);
                 }
             }
-            let response = send(&batch.call(self.client, self.table)).await?;
+            let response = send(batch.call(self.client, self.table), self.throttle).await?;
             let mut refusal = None;
             for (outcome, ended) in open.into_iter().zip(batch.ends(&response)?) {
                 match ended {
@@ -174,7 +179,8 @@ impl Writer<'_> {
             "ConditionExpression":"attribute_not_exists(#k)"}}"#,
             entry.item.json
         );
-        send(&Call::with_items(self.client, Operation::PutItem, request)).await
+        let call = Call::with_items(self.client, Operation::PutItem, request);
+        send(call, self.throttle).await
     }
 
     /// Replaces the items. Sends again what the cluster could not take.
@@ -189,7 +195,7 @@ impl Writer<'_> {
         let mut backoff = PAUSE;
         loop {
             let call = Call::with_items(self.client, Operation::BatchWriteItem, request);
-            let response = send(&call).await?;
+            let response = send(call, self.throttle).await?;
             match unprocessed(&response)? {
                 Some(rest) => request = format!(r#"{{"RequestItems":{{{table}:{rest}}}}}"#),
                 None => return Ok(()),
@@ -215,7 +221,8 @@ impl Writer<'_> {
 }
 
 /// Repeats a request while the cluster can take none of its items.
-async fn send(call: &Call) -> Result<Bytes, Failure> {
+async fn send(call: Call, throttle: &Throttle) -> Result<Bytes, Failure> {
+    let call = call.waiting_out(throttle);
     let mut backoff = PAUSE;
     let mut was_unknown = false;
     loop {

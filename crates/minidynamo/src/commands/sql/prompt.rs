@@ -62,6 +62,7 @@ pub(super) async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
             // The prompt also works with a home that can't be written.
             let _ = editor.append_history(path);
         }
+        context.throttle.reset();
         let result = tokio::select! {
             result = answer(&input, &mut args, context) => result,
             _ = tokio::signal::ctrl_c() => Err(Failure::new("interrupted: a write may still be applied")),

@@ -153,14 +153,13 @@ impl Writer<'_> {
             paths.truncate(1);
         }
         let request = self.plain().request(&idle, attempt, Purpose::Repetition);
-        let request = self.queue.alone(&request);
-        let began = Instant::now();
+        let request = self.queue.alone(&request).noted_by(&self.context.throttle);
+        let mut began = Instant::now();
         let mut backoff = call::BACKOFF;
         while attempt.is_recent(self.now_millis())
             && let Err(failure) = request.send().await
         {
-            if !request.may_repeat_after(&failure) || began.elapsed() >= self.context.admin_timeout
-            {
+            if !request.may_repeat_after(&failure) || self.is_overdue(&failure, &mut began) {
                 return Err(failure.without_codes());
             }
             sleep(environment::jittered(backoff.take())).await;
@@ -175,14 +174,9 @@ impl Writer<'_> {
 
     async fn look_within(&self, change: &Change, limit: Duration) -> Result<Response, Failure> {
         let request = self.request(change, self.new_attempt(), Purpose::DryRun);
-        loop {
-            let began = Instant::now();
-            let dry_run = self.queue.alone(&request).repeated_for(limit);
-            match dry_run.parsed().await {
-                Err(failure) if has_lost_turn(&failure, began, self.served_at.get()) => {}
-                ended => return ended.map_err(Failure::without_codes),
-            }
-        }
+        let dry_run = self.queue.alone(&request).repeated_for(limit);
+        let ended = dry_run.waiting_out(&self.context.throttle).parsed().await;
+        ended.map_err(Failure::without_codes)
     }
 
     /// What `--dry-run` does in place of a write.
@@ -242,7 +236,8 @@ impl Writer<'_> {
             let ended = if is_first && self.queue.support() != Support::Lacking {
                 self.queue.send(request).await
             } else {
-                match self.queue.alone(&request).send().await {
+                let alone = self.queue.alone(&request).noted_by(&self.context.throttle);
+                match alone.send().await {
                     Ok(response) => Ok(call::parse::<Response>(&response)?.outcome),
                     Err(failure) => Err(failure),
                 }
@@ -260,12 +255,8 @@ impl Writer<'_> {
             call.is_in_doubt = !is_spent && (was_in_doubt || is_unknown);
 
             let since = first_failure.get_or_insert_with(Instant::now);
-            if has_lost_turn(&failure, *since, self.served_at.get()) {
-                *since = Instant::now();
-            }
-            let waited = since.elapsed();
             // The next request differs: it has a new identity, or says that it repeats this one.
-            if !(is_spent || may_pass(&failure)) || waited >= self.context.admin_timeout {
+            if !(is_spent || may_pass(&failure)) || self.is_overdue(&failure, since) {
                 return Err(failure.without_codes());
             }
             if self.is_stopping.get() && !call.is_in_doubt {
@@ -276,6 +267,15 @@ impl Writer<'_> {
             }
             sleep(environment::jittered(backoff.take())).await;
         }
+    }
+
+    /// Whether a request that has failed since this time must give up. Lines compete for what a limit
+    /// allows, so the wait of a throttled one begins anew while others are served.
+    fn is_overdue(&self, failure: &Failure, since: &mut Instant) -> bool {
+        if failure.is(Reason::Overloaded) {
+            *since = self.context.throttle.start_of_wait(*since);
+        }
+        since.elapsed() >= self.context.admin_timeout
     }
 
     /// The call's attempt, if it has one, has certainly failed.
@@ -300,28 +300,6 @@ impl Writer<'_> {
     }
 }
 
-/// Lines compete for what a limit allows. So the wait of a throttled one begins anew if another one has
-/// been served meanwhile.
-fn has_lost_turn(failure: &Failure, since: Instant, served_at: Instant) -> bool {
-    failure.is(Reason::Overloaded) && served_at > since
-}
-
 pub(super) fn is_of_one_item(failure: &Failure) -> bool {
     OF_ONE_ITEM.map(Reason::as_str).contains(&failure.reason)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_throttled_line_waits_anew_and_only_while_others_are_served() {
-        let since = Instant::now();
-        let later = since + Duration::from_secs(1);
-        let waits_anew =
-            |reason, served_at| has_lost_turn(&Failure::of(reason, "why"), since, served_at);
-        assert!(waits_anew(Reason::Overloaded, later));
-        assert!(!waits_anew(Reason::Overloaded, since));
-        assert!(!waits_anew(Reason::NoQuorum, later));
-    }
 }

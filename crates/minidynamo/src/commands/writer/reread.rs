@@ -92,6 +92,7 @@ impl Writer<'_> {
         );
         let read = call::Call::with_items(&self.context.client, Operation::BatchGetItem, request);
         let batch: Batch = read
+            .waiting_out(&self.context.throttle)
             .repeated_for(self.context.admin_timeout)
             .parsed()
             .await?;

@@ -45,6 +45,7 @@ impl Target {
         add_item(&mut request, "Key", Some(&change.keys));
         request.push('}');
         let call = Call::with_items(&context.client, Operation::GetItem, request);
+        let call = call.waiting_out(&context.throttle);
         let found = call.repeated_for(context.admin_timeout).parsed().await;
         let found: Found = found.map_err(Failure::without_codes)?;
         let parse = |text: &RawValue| Ok(pages::parse_item(text.get(), &self.schema)?.1);

@@ -12,7 +12,7 @@ use std::time::Duration;
 use dynamodb::partiql::BulkStatement;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use super::call::{Call, End, is_of_one_item};
 use super::journal::{Journal, LineId};
@@ -59,8 +59,6 @@ pub(in crate::commands) struct Writer<'a> {
     scope: Option<u32>,
     /// No call starts, and none is sent again unless its outcome is unknown.
     pub(super) is_stopping: Cell<bool>,
-    /// When a line last ended.
-    pub(super) served_at: Cell<Instant>,
 }
 
 impl<'a> Writer<'a> {
@@ -85,7 +83,6 @@ impl<'a> Writer<'a> {
             clock_offset: 0,
             scope: None,
             is_stopping: Cell::new(false),
-            served_at: Cell::new(Instant::now()),
         }
     }
 
@@ -96,7 +93,6 @@ impl<'a> Writer<'a> {
             statement: None,
             queue: Rc::clone(&self.queue),
             is_stopping: self.is_stopping.clone(),
-            served_at: self.served_at.clone(),
             ..*self
         }
     }
@@ -158,7 +154,7 @@ impl<'a> Writer<'a> {
         loop {
             for (call, end) in &ended {
                 room.release(call);
-                self.served_at.set(Instant::now());
+                self.context.throttle.note_progress();
                 let failure = match end {
                     End::Failed(failure) => Some(failure.clone()),
                     End::Conflict | End::Expired | End::Refused(_) | End::Uncertain => {
