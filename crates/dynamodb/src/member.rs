@@ -26,11 +26,14 @@ pub(crate) fn text<'r>(request: &'r Json<'_>, name: &str) -> Result<Option<&'r s
     request.get(name).map(Json::as_str).transpose()
 }
 
+/// A boolean that is false unless it is there.
+pub(crate) fn flag(request: &Json<'_>, name: &str) -> Result<bool, Error> {
+    request.get(name).map_or(Ok(false), Json::as_bool)
+}
+
 /// The member `ConsistentRead`.
 pub(crate) fn consistency(request: &Json<'_>) -> Result<Consistency, Error> {
-    let consistent = request
-        .get("ConsistentRead")
-        .map_or(Ok(false), Json::as_bool)?;
+    let consistent = flag(request, "ConsistentRead")?;
     Ok(Consistency::strong_if(consistent))
 }
 

@@ -129,7 +129,7 @@ impl ReplaceItem {
         let extent = Extent::Whole {
             expected: item("ExpectedItem")?,
             is_plain_value,
-            overwrites: flag(request, "Overwrite")?,
+            overwrites: member::flag(request, "Overwrite")?,
         };
         let mut parsed = Self::with_common_members(table, request, extent)?;
         if let Some(wanted) = wanted {
@@ -141,7 +141,7 @@ impl ReplaceItem {
 
     fn patch_in(table: TableName, request: &Json<'_>) -> Result<Self, Error> {
         check_member_sizes(request)?;
-        let patch = Patch::parse(request, flag(request, "Overwrite")?)?;
+        let patch = Patch::parse(request, member::flag(request, "Overwrite")?)?;
         let key = attribute::parse_item(member::required(request, "Key")?)?;
         let condition = patch.condition(key.iter().next().map_or("", |(name, _)| name));
         let update = patch.update();
@@ -178,9 +178,9 @@ impl ReplaceItem {
         let id = request.get("RequestId");
         Ok(Self {
             table_id: Some(member::required(request, "TableId")?.as_str()?.to_owned()),
-            is_dry_run: flag(request, "DryRun")?,
+            is_dry_run: member::flag(request, "DryRun")?,
             id: id.map(request_id).transpose()?,
-            is_repeated: id.map_or(Ok(false), |it| flag(it, "IsRepeated"))?,
+            is_repeated: id.map_or(Ok(false), |it| member::flag(it, "IsRepeated"))?,
             ..Self::deleting(table, key, extent)
         })
     }
@@ -365,10 +365,6 @@ fn check_member_sizes(request: &Json<'_>) -> Result<(), Error> {
         return Err(too_large());
     }
     Ok(())
-}
-
-fn flag(request: &Json<'_>, name: &str) -> Result<bool, Error> {
-    Ok(request.get(name).map(Json::as_bool).transpose()? == Some(true))
 }
 
 fn request_id(id: &Json<'_>) -> Result<RequestId, Error> {

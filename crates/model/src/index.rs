@@ -175,6 +175,11 @@ impl Index {
         typed.chain(listed).chain(vector)
     }
 
+    /// Whether an entry has this attribute if its item does.
+    pub fn projects(&self, table: &KeySchema, name: &str) -> bool {
+        self.projected == Projected::All || self.names(table).any(|it| it == name)
+    }
+
     /// What an entry contains. `None`: the whole item.
     pub fn projection(&self, table: &KeySchema) -> Option<Projection> {
         (self.projected != Projected::All).then(|| projection(self.names(table)))

@@ -1,5 +1,8 @@
 //! Explanations for people who know SQL. Errors don't contain them, because their texts are DynamoDB's.
 
+mod scan;
+
+pub use self::scan::{Candidate, for_scan};
 use super::token::{self, Dialect, Token};
 
 /// What to do in place of SQL that PartiQL lacks. `start` is the character that the error blames.

@@ -81,10 +81,16 @@ impl Condition {
 
     /// Whether the condition holds only for listed values of this attribute.
     pub(super) fn fixes(&self, name: &str) -> bool {
+        self.demands(name, |op| matches!(op, Op::Equal | Op::In(_)))
+    }
+
+    /// Whether the condition holds only if this attribute passes a [comparison](Self::comparison)
+    /// whose operation counts.
+    pub(super) fn demands(&self, name: &str, counts: fn(&Op) -> bool) -> bool {
         match self {
-            Self::All(parts) => parts.iter().any(|part| part.fixes(name)),
-            Self::Any(parts) => parts.iter().all(|part| part.fixes(name)),
-            _ => matches!(self.comparison(name), Some((Op::Equal | Op::In(_), _))),
+            Self::All(parts) => parts.iter().any(|part| part.demands(name, counts)),
+            Self::Any(parts) => parts.iter().all(|part| part.demands(name, counts)),
+            _ => self.comparison(name).is_some_and(|(op, _)| counts(op)),
         }
     }
 

@@ -25,6 +25,8 @@ pub struct ExecuteStatement<'r> {
     limit: u32,
     start: Option<Position>,
     pub(crate) wanted: Wanted,
+    /// Our own member `ReturnScannedCount`. DynamoDB does not say how many items a `SELECT` has read.
+    returns_scanned_count: bool,
 }
 
 #[derive(Serialize)]
@@ -37,6 +39,8 @@ struct Response<'a> {
     last_evaluated_key: Option<ItemJson>,
     #[serde(skip_serializing_if = "Option::is_none")]
     consumed_capacity: Option<ConsumedCapacity<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    scanned_count: Option<u32>,
 }
 
 impl<'r> ExecuteStatement<'r> {
@@ -45,6 +49,7 @@ impl<'r> ExecuteStatement<'r> {
         let members = Members::parse(request)?;
         let limit = member::integer(request, "Limit", 1..=u32::MAX)?;
         let wanted = Wanted::parse_capacity(request)?;
+        let returns_scanned_count = member::flag(request, "ReturnScannedCount")?;
         let token = member::text(request, "NextToken")?;
         if let Some(token) = token {
             member::check_length("NextToken", token.len(), MAX_TOKEN_LENGTH)?;
@@ -57,6 +62,7 @@ impl<'r> ExecuteStatement<'r> {
             members,
             limit: limit.unwrap_or(u32::MAX),
             wanted,
+            returns_scanned_count,
         })
     }
 
@@ -89,11 +95,13 @@ impl<'r> ExecuteStatement<'r> {
 
     fn page<'p>(&self, selection: &'p Selection<'_>, table: &Table) -> Result<Response<'p>, Error> {
         let token = selection.rest().map(|rest| rest.token(&self.members));
+        let scanned = selection.usage().scanned;
         Ok(Response {
             items: &selection.items,
             next_token: token.transpose()?,
             last_evaluated_key: selection.last_evaluated_key(table),
             consumed_capacity: selection.consumed(self.wanted.capacity),
+            scanned_count: self.returns_scanned_count.then_some(scanned),
         })
     }
 
@@ -112,6 +120,7 @@ impl<'r> ExecuteStatement<'r> {
             next_token: None,
             last_evaluated_key: None,
             consumed_capacity: capacity.and_then(|mut tables| tables.pop()),
+            scanned_count: None,
         })
     }
 }

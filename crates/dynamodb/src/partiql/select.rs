@@ -4,8 +4,8 @@ use std::ops::{Bound, RangeBounds};
 
 use items::{EncodedItem, KeyAttribute, Op, Path, Program};
 use model::{
-    Consistency, HashRange, Index, IndexSource, Key, KeyHash, Page, Partition, Projected, Scan,
-    Select, Table, TableId, limits,
+    Consistency, HashRange, Index, IndexSource, Key, KeyHash, Page, Partition, Scan, Select, Table,
+    TableId, limits,
 };
 
 use super::columns::Columns;
@@ -101,10 +101,7 @@ impl<'s> Selection<'s> {
         page::refuse_vector_index(table, name, false)?;
         let mut found = index::find(table, name)?;
         let index = found.index;
-        let lacks = |name: &&String| {
-            index.projected != Projected::All
-                && index.names(&table.settings.schema).all(|it| it != *name)
-        };
+        let lacks = |name: &&String| !index.projects(&table.settings.schema, name);
         let selected = listed(self.columns.attributes().filter(lacks));
         let filtered = listed(page::attributes(&self.filter).filter(lacks));
         if let IndexSource::Local { whole_items, .. } = &mut found.source {

@@ -106,6 +106,15 @@ fn statement(text: &str) -> Result<(String, Value), Error> {
 }
 
 #[test]
+fn a_response_counts_the_items_read_only_if_the_request_asks() {
+    let text = "SELECT * FROM abc WHERE p = 'a' AND c IN ['x', 'y'] AND n = 6";
+    assert_eq!(statement(text).unwrap().1, json!({ "Items": [] }));
+    let request = json!({ "Statement": text, "ReturnScannedCount": true });
+    let (_, response) = run(&request).unwrap();
+    assert_eq!(response, json!({ "Items": [], "ScannedCount": 2 }));
+}
+
+#[test]
 fn the_where_clause_determines_the_reads() {
     for (rest, expected) in [
         ("", "scan"),
