@@ -13,6 +13,7 @@ pub mod create_table;
 pub mod delete;
 pub mod delete_table;
 pub mod describe_table;
+mod described;
 pub mod drain_node;
 pub mod export;
 pub mod forget_node;

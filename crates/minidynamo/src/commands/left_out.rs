@@ -6,12 +6,12 @@
 use std::pin::pin;
 
 use futures::TryStreamExt as _;
-use items::{EncodedItem, KeyAttribute, KeySchema};
-use model::{Distance, Index, Projected, Vector};
+use items::{EncodedItem, KeySchema};
+use model::{Index, Projected};
 use serde_json::{Map, Value, json};
-use transfer::Schema;
 
 use super::call::Operation;
+use super::described::{self, key_schema};
 use super::json_list::elements;
 use super::{Context, pages};
 use crate::failure::Failure;
@@ -85,55 +85,16 @@ fn unfit_attributes<'a>(index: &'a Index, item: &EncodedItem) -> impl Iterator<I
     keys.chain(index.vector_faults(item).map(|(name, _)| name))
 }
 
-/// The key attributes in a table's description.
-pub(super) fn key_schema(table: &Value) -> Option<KeySchema> {
-    let keys = Schema::of(table).keys.into_iter();
-    let mut keys = keys.map(|(name, kind)| KeyAttribute { name, kind });
-    Some(KeySchema {
-        partition: keys.next()?,
-        sort: keys.next(),
-    })
-}
-
 /// What the indexes in a table's description demand of items. A local index is as old as its table.
 pub(super) fn indexes(table: &Value) -> Vec<Index> {
-    let described = elements(&table["GlobalSecondaryIndexes"]);
-    let described = described.chain(elements(&table["VectorIndexes"]));
-    described.map(|it| index(table, it)).collect()
-}
-
-fn index(table: &Value, described: &Value) -> Index {
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let with_role = |role: &str| -> Vec<_> {
-        let all = elements(&described["KeySchema"]).chain(elements(&described["SearchSchema"]));
-        all.filter(|it| it["KeyType"] == role || it["SearchSchemaElementType"] == role)
-            .filter_map(|it| typed(table, it["AttributeName"].as_str()?))
-            .collect()
-    };
-    let dimensions = described["Dimensions"].as_u64();
-    let dimensions = dimensions.and_then(|it| u16::try_from(it).ok());
-    Index {
-        name: text(&described["IndexName"]),
-        partition: with_role("HASH"),
-        sort: with_role("RANGE"),
-        // Neither the projection nor the distance decides which items fit.
+    let global = elements(&table["GlobalSecondaryIndexes"]);
+    let all = global.chain(elements(&table["VectorIndexes"]));
+    let index = |it: &Value| Index {
+        // The listed attributes don't decide which items fit, so a count need not read them.
         projected: Projected::All,
-        vector: dimensions.map(|dimensions| Vector {
-            attribute: text(&described["VectorAttribute"]["AttributeName"]),
-            dimensions,
-            distance: Distance::Cosine,
-            filters: with_role("INLINE_FILTER"),
-        }),
-    }
-}
-
-fn typed(table: &Value, name: &str) -> Option<KeyAttribute> {
-    let defined =
-        elements(&table["AttributeDefinitions"]).find(|it| it["AttributeName"] == name)?;
-    Some(KeyAttribute {
-        name: name.to_owned(),
-        kind: items::Kind::from_name(defined["AttributeType"].as_str()?)?,
-    })
+        ..described::index(table, it)
+    };
+    all.map(index).collect()
 }
 
 #[cfg(test)]

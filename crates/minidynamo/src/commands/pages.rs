@@ -22,6 +22,8 @@ pub(super) struct Page {
     pub(super) items: Vec<Box<RawValue>>,
     pub(super) last_evaluated_key: Option<Value>,
     pub(super) next_token: Option<String>,
+    /// How many items were read, before the filter.
+    pub(super) scanned_count: Option<u64>,
 }
 
 impl Page {

@@ -1,5 +1,6 @@
 //! `sql [STATEMENT] [--file PATH]`
 
+mod cost;
 mod mistake;
 mod prompt;
 mod split;
@@ -11,11 +12,13 @@ use std::time::Duration;
 
 use dynamodb::partiql::advice;
 use serde_json::{Value, json};
+use tokio::sync::OnceCell;
 
+use self::cost::Counts;
 use self::mistake::Mistake;
 use self::split::{Splitter, Statement};
 use super::Context;
-use super::attributes::{ItemTable, parameter};
+use super::attributes::parameter;
 use super::call::{Call, Operation, parse};
 use super::pages::Page;
 use crate::failure::Failure;
@@ -31,14 +34,15 @@ Examples:
 
 Semicolons separate statements, and the first error ends the command. Without a statement or a file, it \
 reads standard input. A terminal gets a prompt with history, where Tab completes the names of tables. \
+After a SELECT, a terminal shows how many items it has read, and names an index that avoids a scan. \
 With --output json, each line has one item in DynamoDB's JSON.";
 
 /// The longest statement or line that is read, in bytes. The router has a lower limit.
 const MAX_BYTES: usize = 1 << 20;
 /// A printed table ends after this many bytes of items, and a new one begins.
 const TABLE_BYTES: usize = 1 << 20;
-/// How long a result waits for the names of the keys, which only order its columns.
-const KEYS_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a result waits for its table's description, which only orders columns and gives advice.
+const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_help = EXAMPLES)]
@@ -152,8 +156,21 @@ async fn execute(statement: &Statement, args: &Args, context: &Context) -> Resul
     if args.consistent && is_select {
         request["ConsistentRead"] = true.into();
     }
-    let (mut rows, mut bytes, mut items) = (Rows::default(), 0, 0);
-    let mut screen = screen(statement, args, context).await;
+    let has_summary = !context.json() && io::stderr().is_terminal();
+    if has_summary && is_select {
+        request["ReturnScannedCount"] = true.into();
+    }
+    let mut rows = Rows::default();
+    let mut bytes = 0;
+    let mut counts = Counts::new();
+    let description = OnceCell::new();
+    let describe_once = || description.get_or_init(|| describe(statement, context));
+    let mut screen = screen(args, context);
+    if let Some(screen) = &mut screen
+        && let Some(description) = describe_once().await
+    {
+        screen.keys = key_names(description);
+    }
     let mut print = |rows: &mut Rows| match &mut screen {
         Some(screen) => output::print(&rows.take_fitted(screen)),
         None => output::print(&rows.take_table()),
@@ -166,7 +183,7 @@ async fn execute(statement: &Statement, args: &Args, context: &Context) -> Resul
             Err(failure) => break Err(Mistake::new(failure, &statement.text)),
         };
         let page: Page = parse(&response)?;
-        items += page.items.len();
+        counts.add(&page);
         if context.json() {
             let lines = page.items.iter().flat_map(|item| [item.get(), "\n"]);
             output::print(&lines.collect::<String>())?;
@@ -186,35 +203,50 @@ async fn execute(statement: &Statement, args: &Args, context: &Context) -> Resul
         }
     };
     print(&mut rows)?;
-    if ended.is_ok() && !context.json() && io::stderr().is_terminal() {
-        output::remark(&match (is_select, items) {
-            (false, _) => "done".to_owned(),
-            (true, 1) => "1 item".to_owned(),
-            (true, items) => format!("{items} items"),
-        });
-        if screen.is_some_and(|screen| screen.has_cut) {
-            output::remark(
-                "hint: values are cut at `…`: --wide, or `wide` at the prompt, shows them whole",
-            );
-        }
+    ended?;
+    if !has_summary {
+        return Ok(());
     }
-    ended
+    output::remark(&if is_select {
+        counts.line()
+    } else {
+        "done".to_owned()
+    });
+    if !counts.are_equal()
+        && let Some(description) = describe_once().await
+        && let Some(advice) = cost::index_advice(&request, description)
+    {
+        output::remark(&format!("hint: {advice}"));
+    }
+    if screen.is_some_and(|screen| screen.has_cut) {
+        output::remark(
+            "hint: values are cut at `…`: --wide, or `wide` at the prompt, shows them whole",
+        );
+    }
+    Ok(())
 }
 
 /// `None` unless the items go to a terminal as text.
-async fn screen(statement: &Statement, args: &Args, context: &Context) -> Option<Screen> {
+fn screen(args: &Args, context: &Context) -> Option<Screen> {
     let width = output::fit::width_of(io::stdout()).filter(|_| !context.json())?;
-    let mut screen = Screen {
+    Some(Screen {
         width,
         is_wide: args.wide,
         ..Screen::default()
-    };
-    let client = context.client.with_timeout(KEYS_TIMEOUT);
-    if statement.is_select()
-        && let Some(table) = advice::table(&statement.text)
-        && let Ok(table) = ItemTable::describe(&client, table).await
-    {
-        screen.keys = table.into_key_names();
-    }
-    Some(screen)
+    })
+}
+
+/// The description of the table of a `SELECT`. `None` also if the key may not ask for it.
+async fn describe(statement: &Statement, context: &Context) -> Option<Value> {
+    let table = advice::table(&statement.text).filter(|_| statement.is_select())?;
+    let client = context.client.with_timeout(DESCRIBE_TIMEOUT);
+    let request = json!({ "TableName": table });
+    let call = Call::new(&client, Operation::DescribeTable, &request);
+    let mut response = call.await.ok()?;
+    response.get_mut("Table").map(Value::take)
+}
+
+fn key_names(table: &Value) -> Vec<String> {
+    let keys = transfer::Schema::of(table).keys;
+    keys.into_iter().map(|(name, _)| name).collect()
 }

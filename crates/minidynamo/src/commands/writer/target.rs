@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::change::{Change, add_item};
 use super::expiry::Expiry;
 use crate::commands::call::{Call, Operation};
-use crate::commands::{Context, left_out, pages};
+use crate::commands::{Context, described, left_out, pages};
 use crate::failure::Failure;
 use crate::output;
 
@@ -69,7 +69,7 @@ impl Target {
         Ok(Self {
             name: name.to_owned(),
             id: table["TableId"].as_str().ok_or_else(incomplete)?.to_owned(),
-            schema: left_out::key_schema(table).ok_or_else(incomplete)?,
+            schema: described::key_schema(table).ok_or_else(incomplete)?,
             indexes: left_out::indexes(table),
             expiry: expiry(context, &request).await?,
         })

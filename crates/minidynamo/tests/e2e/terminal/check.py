@@ -154,6 +154,21 @@ def statements() -> None:
     check(process.wait() == 0, "the prompt ends")
 
 
+def costs() -> None:
+    def sql(source: str, condition: str) -> str:
+        return f"{LOCAL} sql {shlex.quote(f'select SK from {source} where {condition}')}"
+
+    scan = sql("shop", "GSI1PK = 'Bonn'")
+    shown(scan, 0, "0 items (10 read)", 'hint: the statement scans the whole table: FROM "shop"."GSI1"')
+    check(piped(scan).stderr == "", "a script gets no summary")
+    for line, summary in [
+        (sql('"shop"."GSI1"', "GSI1PK = 'Bonn'"), "0 items (0 read)"),
+        (sql("shop", "PK = 'ODD' and GSI1PK = 'Bonn'"), "0 items (5 read)"),
+        (sql("shop", "GSI1PK = 'Köln'"), "10 items (10 read)"),
+    ]:
+        check("hint" not in shown(line, 0, summary), f"{line}: no index would read less")
+
+
 def top() -> None:
     for ending, code in [(None, 0), (signal.SIGINT, 130), (signal.SIGTERM, 143)]:
         process, terminal = start(f"{LOCAL} top")
@@ -219,6 +234,7 @@ def main() -> None:
             fill()
             tables()
             statements()
+            costs()
             top()
             questions()
             other_clusters()
