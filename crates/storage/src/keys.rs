@@ -29,7 +29,7 @@
 //! # Caveats
 //!
 //! * The tags are on disk and must never change. A new kind of key gets a new tag, and old tags are
-//!   never reused.
+//!   never reused. If it has users' keys or values, add it to `user_data`, so that they are erased.
 //! * Table id 0 stands for the node itself and is never assigned to a table.
 //! * Items with equal hashes sort by the *length* of the partition key first. No code needs another
 //!   order, and this way a partition key can't be mistaken for the prefix of a longer one.
@@ -37,6 +37,7 @@
 mod derived;
 mod marker;
 mod range;
+mod user_data;
 
 use bytes::{Buf as _, Bytes};
 use model::{KeyHash, ShardId, TableId, TransactionId};
@@ -48,6 +49,7 @@ pub use range::{
     pointer, prepared, replicas, requests, responses, settings, shard, tokens, without,
 };
 pub(crate) use range::{contains, generations_from, overlap};
+pub(crate) use user_data::{anonymize, anonymous_part, has_user_data, may_have_user_data};
 
 /// Tag of [`Key::Replica`] after the node's prefix.
 const NODE_REPLICA: u8 = 0;

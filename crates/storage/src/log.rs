@@ -27,7 +27,7 @@
 //! | `record`, `batch`, `segment`, `files` | the format on disk, from the innermost part to the outermost |
 //! | `terms`, `usage`, `group`, `index` | the state in memory: the position of each record, not its content |
 //! | `admit`, `writer`, `forward` | writing: checks, batches and syncs, and copying records out of old segments |
-//! | `reclaim` | freeing space while no batches arrive |
+//! | `reclaim`, `erase` | freeing space while no batches arrive, and removing purged entries from the disk |
 //! | `scan`, `recover` | recovery: distinguishing torn from damaged data, replay, making the tail durable |
 //! | `directory`, `salvage` | limiting damage to the groups whose records it hit |
 //! | `reader` | reading entries for lagging followers |
@@ -64,13 +64,14 @@
 //! # Caveats
 //!
 //! * Only one process may use the directory at a time: the log doesn't lock it.
-//! * A forgotten group's entries stay on disk, unreachable, until their segment is reused or
-//!   removed.
+//! * Purged and forgotten entries stay on disk, unreachable, until their segment is reused or
+//!   removed. [`Log::erase`] sees to that.
 //! * Indexes begin at 1. The point of a new group is (0, 0).
 
 mod admit;
 mod batch;
 mod directory;
+mod erase;
 mod error;
 mod files;
 mod forward;

@@ -36,6 +36,7 @@ pub mod lsm;
 mod memory;
 mod overlay;
 mod soundness;
+mod sweep;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -51,6 +52,7 @@ pub use lsm::{forecast, trial};
 pub use memory::MemoryStore;
 pub use overlay::Overlay;
 pub use soundness::{Finding, Soundness};
+pub use sweep::{Sweep, SweepAnswer, SweepOutcome, SweepStep};
 
 use crate::keys::KeyRange;
 
@@ -162,6 +164,24 @@ pub trait StateStore: Send + Sync + 'static {
     /// Reads the files that this range needs from the disk, past all caches. Returns the damaged
     /// ones, which [`soundness`](StateStore::soundness) then has too.
     fn check_files(&self, range: &KeyRange) -> Result<Vec<Finding>, StoreError>;
+
+    /// The ranges for which the store keeps a damaged file, also one that is right again.
+    fn holes(&self) -> Vec<KeyRange> {
+        let findings = self.soundness().findings.into_iter();
+        findings.flat_map(|it| it.holes).collect()
+    }
+
+    /// Orders the next step of a *sweep*, and returns without waiting for it. A sweep removes the
+    /// users' keys and values from all files that were replaced, deleted or dropped before its first
+    /// step. Order only one step at a time. If the store fails or closes, there is no answer.
+    fn sweep(&self, sweep: Sweep, answer: SweepAnswer) {
+        answer(SweepStep {
+            sweep,
+            outcome: SweepOutcome::Ended,
+            bytes: 0,
+            share: 1.0,
+        });
+    }
 
     /// Whether the store has lacked the space to compact for so long that it will soon block all
     /// writes. Callers should then write only what frees space.

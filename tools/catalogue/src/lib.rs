@@ -2605,6 +2605,54 @@ catalogue! {
         needs: "a crash after a rewrite",
         caught_by: Test("storage"),
     }
+    RewriteUncoversValue "rewrite-uncovers-value" {
+        mistake: "A rewrite leaves out a deletion although an older table has the value.",
+        violates: "no deleted item returns",
+        needs: "a sweep, or much garbage",
+        caught_by: Test("storage"),
+    }
+    SweepKeepsDeletions "sweep-keeps-deletions" {
+        mistake: "A sweep ends after its first pass, so deletions keep their keys.",
+        violates: "deleted data is erased by the published time",
+        needs: "a deleted item",
+        caught_by: Test("storage"),
+    }
+    SweepLeavesFiles "sweep-leaves-files" {
+        mistake: "A sweep ends while readers keep the files that it has replaced.",
+        violates: "deleted data is erased by the published time",
+        needs: "a long scan",
+        caught_by: Test("storage"),
+    }
+    ErasedSegmentReused "erased-segment-reused" {
+        mistake: "The log keeps a segment with purged entries as a spare file.",
+        violates: "deleted data is erased by the published time",
+        needs: "an erasure of the log",
+        caught_by: Test("storage"),
+    }
+    ErasureIgnoresMember "erasure-ignores-member" {
+        mistake: "An erasure purges entries that another member lacks.",
+        violates: "a node that returns gets only what it has missed",
+        needs: "a round while a member is away",
+        caught_by: Test("datanode"),
+    }
+    ErasureSkipsCheckpoint "erasure-skips-checkpoint" {
+        mistake: "A round does not wait until its replicas have applied the earlier deletions.",
+        violates: "deleted data is erased by the published time",
+        needs: "a replica that is behind",
+        caught_by: Test("datanode"),
+    }
+    RoundIgnoresArrival "round-ignores-arrival" {
+        mistake: "A round publishes its time although older data has arrived meanwhile.",
+        violates: "deleted data is erased by the published time",
+        needs: "a snapshot or an export during a round",
+        caught_by: Test("datanode"),
+    }
+    FutureErasureBelieved "future-erasure-believed" {
+        mistake: "A node keeps the time of a round in which its clock was ahead.",
+        violates: "deleted data is erased by the published time",
+        needs: "a clock that is set back",
+        caught_by: Test("datanode"),
+    }
     NumbersIgnoreList "numbers-ignore-list" {
         mistake: "A start takes its next sequence number only from the journal.",
         violates: "a read returns the last write",

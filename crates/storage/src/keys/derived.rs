@@ -6,9 +6,9 @@ use model::{CommitId, ShardId, TableId, Timestamp, TransactionId};
 use super::{KeyDecodeError, Reader, in_generation, with_item_key};
 
 const SCHEMA: u8 = 6;
-const PROGRESS: u8 = 7;
+pub(super) const PROGRESS: u8 = 7;
 const CURSOR: u8 = 8;
-const COLLECTION: u8 = 9;
+pub(super) const COLLECTION: u8 = 9;
 pub(super) const LOCAL_ENTRY: u8 = 10;
 pub(super) const CHANGE: u8 = 11;
 const COMPARED_AFTER: u8 = 12;

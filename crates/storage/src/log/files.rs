@@ -9,7 +9,7 @@ use super::batch::{HEADER_LEN, Header, PAGE, SECTOR};
 use super::record::Seal;
 use super::segment::{self, DATA_START, Segment, SegmentHeader};
 use super::{LogError, LogOptions};
-use crate::disk::Disk;
+use crate::disk::{Disk, DiskFile};
 
 /// How far ahead of the batches blocks are filled with zeros. Syncing a write into space that is
 /// only reserved also changes metadata, which makes it about 40 % slower. With zeros written ahead,
@@ -122,6 +122,8 @@ pub(super) struct Files {
     pub(super) dir: PathBuf,
     pub(super) options: LogOptions,
     spares: Vec<Spare>,
+    /// The segments up to this one have data to [erase](super::erase), so none becomes a spare.
+    pub(super) last_unusable: u64,
     /// [`Active::written`] of earlier active segments.
     written: BTreeMap<u64, u64>,
 }
@@ -134,6 +136,7 @@ impl Files {
             dir,
             options,
             spares: Vec::new(),
+            last_unusable: 0,
             written: BTreeMap::new(),
         }
     }
@@ -224,7 +227,8 @@ impl Files {
     pub(super) fn release(&mut self, segment: &Segment) -> Result<(), LogError> {
         let number = segment.number();
         let written = self.written.remove(&number).unwrap_or_default();
-        if self.spares.len() < self.options.spare_segments {
+        let is_usable = number > self.last_unusable || mutant!(ErasedSegmentReused);
+        if is_usable && self.spares.len() < self.options.spare_segments {
             self.spares.push(Spare {
                 number,
                 len: segment.capacity,
@@ -232,10 +236,28 @@ impl Files {
             });
             return Ok(());
         }
+        self.discard(number, Some(&*segment.file))
+    }
+
+    /// Removes a segment. With its open file, the space comes back in the background.
+    fn discard(&self, number: u64, file: Option<&dyn DiskFile>) -> Result<(), LogError> {
         self.remove(number)?;
         // Freeing its blocks at once would stall all syncs on the disk.
-        if self.room() / AMPLE_SEGMENTS >= self.options.segment_bytes {
-            segment.file.free_gradually();
+        if let Some(file) = file
+            && self.room() / AMPLE_SEGMENTS >= self.options.segment_bytes
+        {
+            file.free_gradually();
+        }
+        Ok(())
+    }
+
+    /// Removes all spare files, and keeps no segment up to `last` as a new one.
+    pub(super) fn end_reuse(&mut self, last: u64) -> Result<(), LogError> {
+        self.last_unusable = last;
+        while let Some(spare) = self.spares.pop() {
+            let path = segment::path(&self.dir, spare.number);
+            let file = self.disk.open(&path).ok();
+            self.discard(spare.number, file.as_deref())?;
         }
         Ok(())
     }

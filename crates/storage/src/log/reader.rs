@@ -91,6 +91,13 @@ impl LogReader {
         }
     }
 
+    /// The index up to which a group's entries are purged. `None` for an unknown group.
+    pub fn purged(&self, group: ShardId) -> Option<u64> {
+        let index = self.index.read();
+        let (purged, _) = index.groups.get(&group)?.point();
+        Some(purged)
+    }
+
     /// The size of the segments in use.
     pub fn segment_bytes(&self) -> u64 {
         self.index.read().bytes_from(0)

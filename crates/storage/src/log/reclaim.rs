@@ -18,7 +18,7 @@ use super::{Log, LogError};
 /// Headers, padding and directories add less than this fraction to copied entries.
 const OVERHEAD_PART: u64 = 64;
 
-/// The result of [`Log::reclaim`].
+/// The result of [`Log::reclaim`] and [`Log::erase`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reclaim {
     /// The log has copied records or released segments. Another call may do more.
@@ -35,15 +35,24 @@ pub enum Reclaim {
 }
 
 /// What the log could free. Sizes are in bytes.
-struct Surplus {
+pub(super) struct Surplus {
     /// The oldest segment that is needed, or else the active one.
-    oldest: u64,
+    pub(super) oldest: u64,
     /// The size of the segments before it.
     unneeded: u64,
     /// By how much the other segments exceed their bound.
     excess: u64,
     /// The size of a copy of the needed records in `oldest`.
     copy: u64,
+}
+
+impl Surplus {
+    fn no_room(&self, missing_bytes: u64) -> Reclaim {
+        Reclaim::NoRoom {
+            missing_bytes,
+            surplus_bytes: self.unneeded + self.excess,
+        }
+    }
 }
 
 impl Log {
@@ -54,8 +63,16 @@ impl Log {
     ///
     /// Errors are final, as for [`Log::write`].
     pub fn reclaim(&mut self) -> Result<Reclaim, LogError> {
+        self.step(Self::reclaim_step)
+    }
+
+    /// Runs a step on a synced log, and makes its removals durable.
+    pub(super) fn step(
+        &mut self,
+        step: impl FnOnce(&mut Self) -> Result<Reclaim, LogError>,
+    ) -> Result<Reclaim, LogError> {
         self.sync()?;
-        let outcome = self.reclaim_step().and_then(|outcome| {
+        let outcome = step(self).and_then(|outcome| {
             // A file system may hold back the space of a file until its removal is durable.
             if outcome == Reclaim::Progress {
                 self.files.sync_dir()?;
@@ -67,49 +84,59 @@ impl Log {
     }
 
     fn reclaim_step(&mut self) -> Result<Reclaim, LogError> {
-        let segment_bytes = self.files.options.segment_bytes;
         let surplus = self.surplus();
-        let room = self.files.room();
-        let no_room = |needed: u64| Reclaim::NoRoom {
-            missing_bytes: needed - room,
-            surplus_bytes: surplus.unneeded + surplus.excess,
-        };
         // Later segments have only copies. Copying those again would gain nothing, and never end.
         let may_copy = surplus.oldest <= self.last_written_segment
             && surplus.oldest < self.active.segment.number();
-        let release = least_capacity(SECTOR);
         if surplus.excess > 0 && may_copy && !mutant!(IdleGroupPinsLog) {
-            // Small copies share a segment.
-            let capacity = least_capacity(surplus.copy.max(segment_bytes / SMALL));
-            let must_roll = !self.active.has_room(surplus.copy);
-            let needed = release + if must_roll { capacity } else { 0 };
-            if needed <= room {
-                if must_roll {
-                    self.roll(capacity, surplus.copy)?;
-                }
-                self.copy_portion(surplus.oldest)?;
-                return Ok(Reclaim::Progress);
-            }
-            if self.files.remove_extra_spare()? {
-                return Ok(Reclaim::Progress);
-            }
-            if surplus.unneeded == 0 {
-                return Ok(no_room(needed));
-            }
-        } else if surplus.unneeded <= segment_bytes {
+            return self.copy_if_room(&surplus);
+        }
+        if surplus.unneeded <= self.files.options.segment_bytes {
             // The next batch would take the gain for a new segment.
             return Ok(Reclaim::Done);
         }
-        if room < release && !mutant!(ReclaimIgnoresRoom) {
-            return Ok(no_room(release));
+        self.release_if_room(&surplus)
+    }
+
+    /// Copies a portion of the oldest needed segment if all of its copy fits. Otherwise it tries to
+    /// make room.
+    pub(super) fn copy_if_room(&mut self, surplus: &Surplus) -> Result<Reclaim, LogError> {
+        // Small copies share a segment.
+        let least_bytes = self.files.options.segment_bytes / SMALL;
+        let capacity = least_capacity(surplus.copy.max(least_bytes));
+        let must_roll = !self.active.has_room(surplus.copy);
+        let needed = least_capacity(SECTOR) + if must_roll { capacity } else { 0 };
+        let room = self.files.room();
+        if needed <= room {
+            if must_roll {
+                self.roll(capacity, surplus.copy)?;
+            }
+            self.copy_portion(surplus.oldest)?;
+            return Ok(Reclaim::Progress);
         }
-        self.roll(release, SECTOR)?;
+        if self.files.remove_extra_spare()? {
+            return Ok(Reclaim::Progress);
+        }
+        if surplus.unneeded == 0 {
+            return Ok(surplus.no_room(needed - room));
+        }
+        self.release_if_room(surplus)
+    }
+
+    /// Begins the smallest possible segment, which releases those that are not needed.
+    pub(super) fn release_if_room(&mut self, surplus: &Surplus) -> Result<Reclaim, LogError> {
+        let capacity = least_capacity(SECTOR);
+        let room = self.files.room();
+        if room < capacity && !mutant!(ReclaimIgnoresRoom) {
+            return Ok(surplus.no_room(capacity - room));
+        }
+        self.roll(capacity, SECTOR)?;
         // Like a first batch, the mark lets a start replace a damaged header.
         self.active.mark(self.next_batch, self.synced)?;
         Ok(Reclaim::Progress)
     }
 
-    fn surplus(&self) -> Surplus {
+    pub(super) fn surplus(&self) -> Surplus {
         let index = self.index.read();
         let active = self.active.segment.number();
         let oldest = index.oldest_needed().unwrap_or(active);

@@ -12,11 +12,13 @@
 //! | `noticed` | deliberate faults (mutants) that these tests must detect |
 //! | `space` | reuse of segments, and the disk space that an idle group may use |
 //! | `reclaiming` | freeing space without new batches |
+//! | `erasing` | removing purged entries from the disk |
 //! | `reading` | reading while the log is written |
 
 mod basics;
 mod crashes;
 mod damage;
+mod erasing;
 mod failures;
 mod harness;
 mod model;

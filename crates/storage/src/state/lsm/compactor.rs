@@ -1,8 +1,9 @@
 //! The thread that merges and rewrites tables.
 //!
-//! Each round removes what drops have hidden, rewrites one table with [garbage](super::garbage) or
-//! damage, and does one merge of the [plan](super::plan). So no kind of work waits for another that
-//! does not fit, or never ends. The merge is [paced](super::pacing) until other work waits for it.
+//! Each round removes what drops have hidden, and takes a step of a [sweep](super::sweep). It then
+//! rewrites one table with [garbage](super::garbage) or damage, and does one merge of the
+//! [plan](super::plan). So no kind of work waits for another that does not fit, or never ends. The
+//! merge is [paced](super::pacing) until other work waits for it.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -64,7 +65,7 @@ impl Shared {
                 let until = compactor.next_survey.map_or(look, |it| it.min(look));
                 self.changed.wait_while_until(
                     &mut self.writer.lock(),
-                    |it| it.lists == lists && self.is_calm(),
+                    |it| it.lists == lists && it.sweep.is_none() && self.is_calm(),
                     until,
                 );
             }
@@ -144,6 +145,7 @@ impl Compactor {
         }
         drop(writer);
         let removal = is_stopped(shared.remove_hidden())?;
+        shared.serve_sweep()?;
         let rewrite = self.next_rewrite(shared);
         let rewritten = shared.merge(rewrite.clone(), u64::MAX, &MergePace::default());
         match (&rewritten, rewrite.as_ref().map(|it| &it.parts[0])) {

@@ -8,7 +8,7 @@ use super::check::Checks;
 use super::drops::{owned, shared};
 use super::format::{Health, Table};
 use super::version::Version;
-use crate::keys::KeyRange;
+use crate::keys::{KeyRange, anonymize};
 use crate::state::{Finding, Soundness};
 
 /// So many repaired findings are remembered.
@@ -139,6 +139,12 @@ impl Version {
             {
                 finding.repaired_at = Some(now());
                 repaired.push(finding.file.clone());
+            }
+        }
+        // The list keeps them for long, and their first and last items may be deleted.
+        for finding in &mut soundness.findings {
+            if finding.repaired_at.is_some() {
+                anonymize(&mut finding.keys);
             }
         }
         let excess =

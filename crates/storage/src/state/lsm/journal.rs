@@ -33,7 +33,7 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
-pub(super) use self::replay::{Operation, replay};
+pub(super) use self::replay::{CUT, Operation, replay};
 use super::drops::Keys;
 use super::error::invalid;
 use super::format::SeqNo;

@@ -1,5 +1,5 @@
-//! Compares a store with a map, under random batches, drops, crashes, [faults of the disk](faults)
-//! and [refused writes](refusals). A second test adds [polls].
+//! Compares a store with a map, under random batches, drops, crashes, [faults of the disk](faults),
+//! [refused writes](refusals) and [sweeps]. A second test adds [polls].
 //!
 //! The store has no threads. The seed steps the start and the end of each flush and merge, and the
 //! ranges of a merge take turns, so a failure repeats. `STORE_SEEDS=100..200` chooses other seeds.
@@ -7,6 +7,7 @@
 mod faults;
 mod polls;
 mod refusals;
+mod sweeps;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -40,6 +41,7 @@ struct World {
     flush: Option<(Sealed, Option<Vec<Arc<Table>>>)>,
     merge: Option<Merged>,
     compactor: Compactor,
+    sweeping: sweeps::Sweeping,
     has_bad_disk: bool,
     /// The store restarts at the end of this step.
     must_restart: bool,
@@ -79,6 +81,7 @@ impl World {
             flush: None,
             merge: None,
             compactor: Compactor::default(),
+            sweeping: sweeps::Sweeping::default(),
             has_bad_disk: seed % 2 == 1,
             must_restart: false,
             spoilt: BTreeMap::new(),
@@ -310,6 +313,7 @@ impl World {
             .collect();
         assert!(self.states.contains(&found), "a crash has left no prefix");
         self.states = vec![found];
+        self.resume_sweep();
     }
 
     fn assert_right<T: PartialEq>(&self, found: Result<T, StoreError>, expected: &T) {
@@ -402,6 +406,9 @@ impl World {
             58..72 => self.read(),
             _ => self.write(0),
         }
+        if choice % 5 == 4 && !self.must_restart {
+            self.step_sweep(&shared);
+        }
         if choice % 4 == 0 {
             shared.fill_filter();
         }
@@ -483,6 +490,7 @@ fn the_model_notices_each_broken_rule() {
         Mutant("NumbersIgnoreList"),
         Mutant("ReplayKeepsFirstRange"),
         Mutant("RewriteTrustsMemtable"),
+        Mutant("RewriteUncoversValue"),
         Mutant("StaleHalfWins"),
         Mutant("StartRemovesBeforeReplay"),
         Mutant("TableRemovedUnderScan"),

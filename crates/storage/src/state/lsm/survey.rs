@@ -82,7 +82,7 @@ impl Survey {
 
     fn add(&mut self, version: &Version, run: usize, own: &Entry, bytes: u64) {
         let (key, newer_runs) = (&own.key[..], &version.tree.runs[run + 1..]);
-        let is_needed = version.needs(own, run, Kind::Rewrite);
+        let is_needed = version.needs(own, run, Kind::Rewrite).unwrap_or(true);
         let probe = Probe::new(key);
         let in_tables = (!is_needed).then(|| version.in_runs(newer_runs, probe).ok()??.value);
         let in_memory = version.in_memtables(probe, SeqNo::MAX).map(|it| it.value);

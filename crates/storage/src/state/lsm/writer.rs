@@ -39,6 +39,7 @@ use super::flush::Sealed;
 use super::format::{Memtable, SeqNo};
 use super::journal::Journal;
 use super::shortcuts::Change;
+use super::sweep::Order;
 use crate::disk::{Disk as _, RealDisk};
 use crate::state::{Activity, Batch, StoreError};
 
@@ -89,6 +90,8 @@ pub(super) struct Writer {
     pub(super) debt: Debt,
     /// Whether a flush waits for free space.
     pub(super) flush_is_postponed: bool,
+    /// The step of a sweep that waits for the thread that merges.
+    pub(super) sweep: Option<Order>,
     /// When all earlier batches will be paid for at the limited rate.
     paid_at: Instant,
     /// When the earlier batches of bulk writers will be paid for at their own, lower rate.
@@ -113,6 +116,7 @@ impl Writer {
             lists: 0,
             debt: Debt::default(),
             flush_is_postponed: false,
+            sweep: None,
             paid_at: Instant::now(),
             bulk_paid_at: Instant::now(),
             activity: Activity::default(),

@@ -3,7 +3,7 @@
 
 use mutants::{Mutant, assert_noticed, is_noticed};
 
-use super::{crashes, damage, failures, reclaiming, stale};
+use super::{crashes, damage, erasing, failures, reclaiming, stale};
 
 #[test]
 fn each_of_these_tests_fails_with_its_mutant() {
@@ -27,6 +27,10 @@ fn each_of_these_tests_fails_with_its_mutant() {
         (
             Mutant("ForeignRecordsSalvaged"),
             stale::a_batch_with_records_of_another_write_is_not_salvaged,
+        ),
+        (
+            Mutant("ErasedSegmentReused"),
+            erasing::no_file_keeps_a_purged_entry_whatever_is_written_between_the_steps,
         ),
         (
             Mutant("LogChangedBeforeCheck"),

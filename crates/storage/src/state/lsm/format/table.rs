@@ -62,6 +62,7 @@ pub(crate) struct Table {
     pub(crate) keys: Keys,
     pub(crate) bytes: u64,
     pub(crate) health: Mutex<Health>,
+    pub(crate) has_deletions: bool,
     /// See [`Builder`](super::Builder).
     is_marked: bool,
     alarm: Arc<Alarm>,
@@ -151,6 +152,8 @@ impl Folder {
             keys: keys.min().clone().into()..after(keys.max()).into(),
             bytes: inner.metadata.file_size + summaries,
             health: Mutex::new(Health::Sound),
+            // The crate counts markers and stamps in both numbers.
+            has_deletions: inner.metadata.tombstone_count > inner.metadata.weak_tombstone_count,
             is_marked: is_marked || mutant!(UnmarkedTableSkipped),
             alarm: Arc::clone(&self.alarm),
             blocks,

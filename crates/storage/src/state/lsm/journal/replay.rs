@@ -25,7 +25,7 @@ use crate::state::lsm::{directory, uncached};
 
 const MAGIC_OF_FORMAT_2: [u8; 4] = *b"FJL\x03";
 const COPY: &str = "journal.new";
-const CUT: &str = "journal.cut";
+pub(in crate::state::lsm) const CUT: &str = "journal.cut";
 /// The copy leaves at least this many bytes free.
 const LEAST_FREE: u64 = 1 << 20;
 
