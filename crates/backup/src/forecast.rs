@@ -14,6 +14,9 @@
 
 use crate::{Error, Folder, MAX_RECOVERY_DAYS, Outline, Retention, Timeline};
 
+/// The margin is this fraction of a day.
+const MARGIN_PART: u64 = 24;
+
 /// An archive that may have deleted data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Forecast {
@@ -66,9 +69,30 @@ pub async fn forecast(
     Ok(Some(Forecast { since_millis, fate }))
 }
 
+impl Folder {
+    /// A restore from this copy has nothing that was deleted before the returned time, in
+    /// milliseconds since the Unix epoch. A day has `day_millis`.
+    pub async fn restores_since(&self, copy: u64, day_millis: u64) -> Result<u64, Error> {
+        let start = self.start_of(copy, &self.outline(copy).await?).await?;
+        let earliest = start.saturating_sub(day_millis / MARGIN_PART);
+        Ok(self.id.number.clamp(earliest, start))
+    }
+
+    /// The files have later dates if an operator has copied the store. The manifest's time holds then.
+    async fn start_of(&self, copy: u64, outline: &Outline) -> Result<u64, Error> {
+        let end = outline.highest.millis();
+        Ok(self.first_date(copy).await?.map_or(end, |it| it.min(end)))
+    }
+
+    async fn first_date(&self, copy: u64) -> Result<Option<u64>, Error> {
+        let (files, _) = self.first_copy_files(copy).await?;
+        Ok(files.iter().map(|(_, it)| it.modified_millis).min())
+    }
+}
+
 impl History<'_> {
     fn margin(&self) -> u64 {
-        self.retention.day_millis / 24
+        self.retention.day_millis / MARGIN_PART
     }
 
     /// The time back to which its files reach.
@@ -81,10 +105,10 @@ impl History<'_> {
             dates.push(file.modified_millis);
         }
         if let Some((copy, outline)) = copies.complete.first() {
-            dates.push(self.start_of(*copy, outline).await?);
+            dates.push(self.folder.start_of(*copy, outline).await?);
         }
         for &copy in &copies.incomplete {
-            dates.extend(self.first_date(copy).await?);
+            dates.extend(self.folder.first_date(copy).await?);
         }
         let began = self.folder.id.number;
         let oldest = dates.into_iter().min().unwrap_or(began);
@@ -95,17 +119,6 @@ impl History<'_> {
         } else {
             began.min(oldest)
         })
-    }
-
-    /// The files have later dates if an operator has copied the store. The manifest's time holds then.
-    async fn start_of(&self, copy: u64, outline: &Outline) -> Result<u64, Error> {
-        let end = outline.highest.millis();
-        Ok(self.first_date(copy).await?.map_or(end, |it| it.min(end)))
-    }
-
-    async fn first_date(&self, copy: u64) -> Result<Option<u64>, Error> {
-        let (files, _) = self.folder.first_copy_files(copy).await?;
-        Ok(files.iter().map(|(_, it)| it.modified_millis).min())
     }
 
     /// A file that keeps a collection from its work.
@@ -124,7 +137,7 @@ impl History<'_> {
         let clean_from = before_millis.saturating_add(self.margin());
         for (copy, outline) in copies {
             let end = outline.highest.millis();
-            if end >= clean_from && self.start_of(*copy, outline).await? >= clean_from {
+            if end >= clean_from && self.folder.start_of(*copy, outline).await? >= clean_from {
                 return Ok(self.after_period(end, days));
             }
         }
@@ -137,7 +150,7 @@ impl History<'_> {
             return Ok(Fate::Unknown(reason.to_owned()));
         };
         let end = newest.highest.millis();
-        let duration = end - self.start_of(*copy, newest).await?;
+        let duration = end - self.folder.start_of(*copy, newest).await?;
         let next_start = end.max(clean_from).saturating_add(copy_every).max(now);
         Ok(self.after_period(next_start.saturating_add(duration), days))
     }

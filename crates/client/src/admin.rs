@@ -273,6 +273,18 @@ impl Client {
         .await
     }
 
+    /// Has data nodes erase deleted data from their files at full speed. Returns at once.
+    pub async fn erase_deleted(
+        &self,
+        message: &v1::EraseDeletedRequest,
+    ) -> Result<v1::EraseDeletedResponse, Error> {
+        self.admin(Kind::Read, |attempt| {
+            let request = attempt.request(message.clone());
+            async move { attempt.cluster().erase_deleted(request).await }
+        })
+        .await
+    }
+
     /// Asks whether the cluster keeps serving without some machines.
     pub async fn ok_to_stop(
         &self,

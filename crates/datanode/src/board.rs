@@ -17,6 +17,7 @@ use tokio::sync::Notify;
 
 use self::vouchers::Vouchers;
 use crate::damage::Damage;
+use crate::erasure::Erasure;
 use crate::stalls::Stalls;
 use crate::stream_reads::StreamReads;
 use crate::work_meter::WorkMeter;
@@ -62,6 +63,7 @@ pub(crate) struct Board {
     /// The stalls that each worker has noticed.
     pub(crate) symptoms_of_workers: Mutex<BTreeMap<usize, Symptoms>>,
     pub(crate) damage: Damage,
+    pub(crate) erasure: Arc<Erasure>,
     pub(crate) stalls: Stalls,
     pub(crate) stream_reads: StreamReads,
     pub(crate) vouchers: Vouchers,

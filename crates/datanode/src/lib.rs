@@ -20,6 +20,7 @@
 //! | [`replica_readers`] | reads that bypass the workers |
 //! | `upkeep` | the leaders' background work for indexes, streams and TTL |
 //! | `board`, `stalls`, `stream_reads`, `tables` | what that work shares with the other parts |
+//! | `erasure` | the time before which deleted data is erased, and the schedule of that work |
 //! | `splits` | what these parts share about the split of a shard |
 //! | `searches` | the threads and the memory of vector searches |
 //! | [`metrics`], [`disk_use`] | numbers for monitoring, and whether the disk limits the node |
@@ -42,6 +43,7 @@ mod content;
 mod damage;
 pub mod device;
 pub mod disk_use;
+mod erasure;
 pub mod failure;
 pub mod forward;
 pub mod health;

@@ -23,6 +23,9 @@ pub struct LogWriter {
     log: Log,
 }
 
+/// Work on the files of the log, such as [`Log::reclaim`] or [`Log::erase`].
+pub type LogStep = fn(&mut Log) -> Result<Reclaim, LogError>;
+
 /// Records for the log.
 #[derive(Debug)]
 pub enum LogJob {
@@ -73,9 +76,9 @@ impl LogWriter {
         Ok(tickets)
     }
 
-    /// See [`Log::reclaim`].
-    pub fn reclaim(&mut self) -> Result<Reclaim, LogError> {
-        self.log.reclaim()
+    /// Takes a step that changes no group.
+    pub fn step(&mut self, step: LogStep) -> Result<Reclaim, LogError> {
+        step(&mut self.log)
     }
 
     /// See [`Log::written_bytes`].

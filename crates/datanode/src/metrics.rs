@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use api::v1::FileChecks;
+use api::v1::{Erasure, FileChecks};
 use environment::{Clock, Offload};
 use locks::watch;
 use model::NodeId;
@@ -17,6 +17,7 @@ use tokio::time::timeout;
 use crate::board::Board;
 use crate::device::Storage;
 use crate::disk_use::DiskUse;
+use crate::erasure::Limit;
 use crate::quarantine::Quarantine;
 use crate::runtime::Workers;
 use crate::tables::Tables;
@@ -61,6 +62,8 @@ pub struct Metrics {
     pub wrong_clock: bool,
     /// The damage in the state store.
     pub file_checks: FileChecks,
+    /// How far deleted data is erased.
+    pub erasure: Erasure,
 }
 
 /// All replicas of a node together. Quarantined replicas don't count.
@@ -100,6 +103,7 @@ pub(crate) struct MetricsSource {
     pub(crate) snapshots: Arc<SnapshotCounters>,
     pub(crate) unknown_messages: Arc<AtomicU64>,
     pub(crate) codes: Arc<shard::CodeMemory>,
+    pub(crate) erase_within: Limit,
     pub(crate) board: Arc<Board>,
     pub(crate) disk_use: watch::Receiver<Option<DiskUse>>,
     pub(crate) clock: Arc<dyn Clock>,
@@ -124,7 +128,8 @@ impl MetricsSource {
             tokio::join!(timeout(PATIENCE, self.replicas()), timeout(PATIENCE, space));
         let disk = disk.ok().and_then(Result::ok).and_then(Result::ok);
         let inodes = *self.board.inodes.lock();
-        let lags = self.board.stalls.lags(self.clock.now());
+        let now = self.clock.now();
+        let lags = self.board.stalls.lags(now);
         let file_checks = self.board.damage.report.lock().clone();
         let disk_use = self.disk_use.borrow().clone();
         Metrics {
@@ -137,6 +142,10 @@ impl MetricsSource {
             vector_code_bytes: self.codes.used(),
             wrong_clock: self.board.wrong_clock.load(Ordering::Relaxed),
             file_checks,
+            erasure: self
+                .board
+                .erasure
+                .report(self.erase_within, now.wall_millis),
             replicas: replicas.ok().map(|replicas| ReplicaMetrics::of(&replicas)),
             quarantined: self.quarantined.count(),
             snapshots_sent: self.snapshots.sent.load(Ordering::Relaxed),

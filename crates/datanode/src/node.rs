@@ -15,6 +15,7 @@
 //! | `catch_up` | finds out when the replicas have caught up after a start |
 //! | `space` | watches the free disk space |
 //! | `reclaimer` | lets the log free space without writes |
+//! | `eraser` | removes deleted data from the files |
 //! | `sampler` | measures how the node uses its disk |
 //! | `clock_check` | compares the wall clock with those of other nodes |
 //! | `sparing` | asks whether the node's shards keep a majority without it |
@@ -29,6 +30,7 @@ mod data_dir;
 mod departure;
 mod distances;
 mod epoch;
+mod eraser;
 mod holes;
 mod leftovers;
 mod original;
@@ -71,6 +73,7 @@ use self::space::Limits;
 pub use self::supervisor::{DataNodeService, start};
 use crate::admission::Admission;
 use crate::device::{DataDirError, Lock};
+use crate::erasure::Schedule;
 use crate::failure::{Failed, Failure};
 use crate::health::Health;
 use crate::metrics::MetricsSource;
@@ -250,6 +253,7 @@ struct Opened {
     store: Arc<dyn StateStore>,
     found: BTreeMap<ShardId, recovery::Found>,
     leftovers: Leftovers,
+    erasure: Schedule,
     failed: Failed,
     limits: Limits,
 }
@@ -294,6 +298,7 @@ fn open(
     .map_err(unusable)?;
     let leftovers = leftovers::find(&*store, &found).map_err(|error| unusable(error.into()))?;
     Ok(Opened {
+        erasure: eraser::load(&data_dir, &options),
         options,
         data_dir,
         log,

@@ -53,6 +53,10 @@ impl Quarantine {
         self.is_complete.load(Ordering::Acquire)
     }
 
+    pub(crate) fn has(&self, shard: ShardId) -> bool {
+        self.replicas.read().contains_key(&shard)
+    }
+
     pub(crate) fn count(&self) -> u32 {
         self.replicas.read().len() as u32
     }

@@ -65,7 +65,7 @@ pub use self::workers::Workers;
 use crate::applier::Applier;
 use crate::disk_use::LogActivity;
 use crate::failure::Failed;
-use crate::log_writer::{LogJob, LogWriter};
+use crate::log_writer::{LogJob, LogStep, LogWriter};
 use crate::options::Probe;
 use crate::replica_readers::ReplicaReaders;
 use crate::tuning::Tuning;
@@ -202,10 +202,10 @@ impl Runtime {
         wait.await.map_err(|_| "the log has failed".to_owned())
     }
 
-    /// Takes one step of [`Log::reclaim`]. Returns `None` if the log has failed or stopped.
-    pub(crate) async fn reclaim_log(&self) -> Option<Reclaim> {
+    /// Has the log take a step. Returns `None` if it has failed or stopped.
+    pub(crate) async fn step_log(&self, step: LogStep) -> Option<Reclaim> {
         let (done, wait) = tokio::sync::oneshot::channel();
-        let _ = self.log.send(Some(LogWork::Reclaim(done)));
+        let _ = self.log.send(Some(LogWork::Step { step, done }));
         wait.await.ok()
     }
 

@@ -17,9 +17,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use api::internal::data_node_server::DataNode;
 use api::internal::{
     ChangeHints, ChangeMembersRequest, ChangeMembersResponse, DescribeRequest, DescribeResponse,
-    DestroyRequest, DestroyResponse, Disk, ExpectRequest, ExpectResponse, OperationBatch, PeerEnd,
-    PeerFrame, ResultBatch, SnapshotAnswer, SnapshotFrame, SplitRequest, SplitResponse,
-    StoredRequest, StoredResponse, VerifyRequest, VerifyResponse, WatchChangesRequest,
+    DestroyRequest, DestroyResponse, Disk, EraseRequest, EraseResponse, ExpectRequest,
+    ExpectResponse, OperationBatch, PeerEnd, PeerFrame, ResultBatch, SnapshotAnswer, SnapshotFrame,
+    SplitRequest, SplitResponse, StoredRequest, StoredResponse, VerifyRequest, VerifyResponse,
+    WatchChangesRequest,
 };
 use environment::{Arrived, Clock, Demand, Network, Offload, Scheduler};
 use futures::{Stream, StreamExt};
@@ -192,6 +193,17 @@ impl DataNode for Service {
     ) -> Result<Response<StoredResponse>, Status> {
         let described = self.describe_stored(request.into_inner()).await;
         described.map(Response::new)
+    }
+
+    async fn erase(
+        &self,
+        request: Request<EraseRequest>,
+    ) -> Result<Response<EraseResponse>, Status> {
+        let request = request.into_inner();
+        self.check_receiver(request.node)?;
+        let (erasure, now) = (&self.readers.board().erasure, self.clock.now());
+        let wanted_millis = erasure.ask(request.before_millis, request.is_present, now.wall_millis);
+        Ok(Response::new(EraseResponse { wanted_millis }))
     }
 
     async fn watch_changes(

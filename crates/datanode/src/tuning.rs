@@ -79,6 +79,8 @@ pub struct Tuning {
     pub split_step_bytes: usize,
     /// Such a copy ends if no router has asked for it this long, in milliseconds.
     pub split_idle_millis: u64,
+    /// Deleted data leaves the node's files within this many milliseconds.
+    pub erase_within_millis: u64,
     /// Whether the node fails when its disk hangs. Otherwise the process's watchdog decides.
     pub fails_when_hung: bool,
     /// Lets tests delay indexes and expiry. The coordination store must be the embedded one.
@@ -117,6 +119,7 @@ impl Default for Tuning {
             expiry_bytes_per_second: 4 << 20,
             split_step_bytes: 256 << 10,
             split_idle_millis: 10 * 60_000,
+            erase_within_millis: 30 * 24 * 3600 * 1000,
             fails_when_hung: true,
             hooks: None,
         }

@@ -72,7 +72,9 @@ use model::{NodeId, ShardId};
 
 pub(crate) use self::group::no_leader;
 use self::group::{Group, Installing, Running};
-pub use self::input::{Applied, Callback, Held, Input, MemberChange, Room};
+pub use self::input::{
+    Applied, Callback, Held, Input, MemberChange, PurgePoint, PurgePoints, Room,
+};
 pub use self::log_budget::{Claim, KeptFor};
 pub(crate) use self::log_budget::{LogBudget, MOST_DEFAULT_BYTES};
 pub use self::log_size::LogSize;
@@ -158,6 +160,7 @@ impl Worker {
                 self.store_durable(points, turn);
             }
             Input::LogRefused { shard, kept_for } => self.compact(shard, Some(kept_for), turn),
+            Input::Purge { points, answer } => answer(self.purge_up_to(&points, turn)),
             Input::SnapshotSpace(space) => self.snapshot_space = space,
             Input::SnapshotBegun { shard, to } => self.snapshot_begun(shard, to, turn),
             Input::SnapshotSent {

@@ -173,6 +173,8 @@ impl TableSettings {
     /// The JSON pointer to a global table's regions in the description. A field of their own would
     /// change the format in which data nodes keep the settings.
     pub const REGIONS: &str = "/GlobalTable/Cluster";
+    /// The tag for [`Table::restored_since`], in milliseconds since the Unix epoch.
+    pub const RESTORED_SINCE: &str = "minidynamo:restored-since";
 }
 
 impl Default for TableSettings {
@@ -290,6 +292,12 @@ impl Table {
     /// The name of the table with this id, for an export.
     pub fn export_table_name(job: JobId, id: TableId) -> TableName {
         TableName(format!("{job}{EXPORT_MARK}{id}"))
+    }
+
+    /// The table of an export has nothing that was deleted before this time. `None`: that is unknown.
+    pub fn restored_since(&self) -> Option<u64> {
+        let tag = self.settings.tags.get(TableSettings::RESTORED_SINCE)?;
+        tag.parse().ok()
     }
 
     /// Whether the table serves an index or an export, and no client.

@@ -114,6 +114,7 @@ pub use content::{ContentComparison, Verdict};
 pub use error::Broken;
 pub use outcome::Applied;
 pub use read::{Expiring, IndexSum, Items, ReadError, ReadHandle};
+pub use responses::StoredResponses;
 pub use search::{CodeMemory, Searcher, Searching, Ticket};
 pub use split::{CopyRecords, CopyStep, Halving, Lineage, Retired};
 pub use summary::Summaries;

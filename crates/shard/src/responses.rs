@@ -15,6 +15,7 @@ use storage::keys;
 use storage::meta::ResponseBlock;
 use storage::state::StateView;
 
+use super::StateMachine;
 use super::error::{Broken, damaged};
 
 /// The maximum number of blocks that one entry deletes. It adds at most one.
@@ -35,6 +36,26 @@ struct Block {
     index: u64,
     now_millis: u64,
     bytes: u64,
+}
+
+/// The responses of one entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StoredResponses {
+    /// The entry's index.
+    pub index: u64,
+    /// Its clock, in milliseconds since the Unix epoch.
+    pub millis: u64,
+}
+
+impl StateMachine {
+    /// The oldest responses in the store. Expired ones stay until the next entries with commands.
+    pub fn oldest_responses(&self) -> Option<StoredResponses> {
+        let block = self.responses.blocks.front()?;
+        Some(StoredResponses {
+            index: block.index,
+            millis: block.now_millis,
+        })
+    }
 }
 
 impl Responses {

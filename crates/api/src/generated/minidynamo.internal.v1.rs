@@ -377,6 +377,9 @@ pub struct SnapshotStart {
     pub from_replica: u64,
     #[prost(fixed64, tag = "10")]
     pub to_replica: u64,
+    /// The snapshot has nothing that was deleted before this time. Absent if that is unknown.
+    #[prost(uint64, optional, tag = "11")]
+    pub erased_before_millis: ::core::option::Option<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SnapshotAnswer {
@@ -539,6 +542,26 @@ pub struct DescribeResponse {
     /// The one of `security_warnings` that would make a new process fail. Counts only with `symptoms`.
     #[prost(string, optional, tag = "76")]
     pub fatal_warning: ::core::option::Option<::prost::alloc::string::String>,
+    /// Absent in the same cases as `symptoms`.
+    #[prost(message, optional, tag = "77")]
+    pub erasure: ::core::option::Option<super::super::v1::Erasure>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EraseRequest {
+    /// The intended receiver. An address may meanwhile belong to another node.
+    #[prost(fixed64, tag = "1")]
+    pub node: u64,
+    /// As in `minidynamo.v1.EraseDeletedRequest`.
+    #[prost(uint64, tag = "2")]
+    pub before_millis: u64,
+    #[prost(bool, tag = "3")]
+    pub is_present: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EraseResponse {
+    /// The request is fulfilled when the node has reached this time.
+    #[prost(uint64, tag = "1")]
+    pub wanted_millis: u64,
 }
 /// What a node's replicas have done lately.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1391,6 +1414,28 @@ pub mod data_node_client {
                 .insert(GrpcMethod::new("minidynamo.internal.v1.DataNode", "Split"));
             self.inner.unary(req, path, codec).await
         }
+        /// Has this node erase deleted data from its files at full speed. Returns at once.
+        pub async fn erase(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EraseRequest>,
+        ) -> std::result::Result<tonic::Response<super::EraseResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/minidynamo.internal.v1.DataNode/Erase",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("minidynamo.internal.v1.DataNode", "Erase"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Reports this node's replicas of some tables: first all, then those that may have changed. The
         /// stream lasts until the node stops.
         pub async fn watch_changes(
@@ -1500,6 +1545,11 @@ pub mod data_node_server {
             &self,
             request: tonic::Request<super::SplitRequest>,
         ) -> std::result::Result<tonic::Response<super::SplitResponse>, tonic::Status>;
+        /// Has this node erase deleted data from its files at full speed. Returns at once.
+        async fn erase(
+            &self,
+            request: tonic::Request<super::EraseRequest>,
+        ) -> std::result::Result<tonic::Response<super::EraseResponse>, tonic::Status>;
         /// Server streaming response type for the WatchChanges method.
         type WatchChangesStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::ChangeHints, tonic::Status>,
@@ -2020,6 +2070,49 @@ pub mod data_node_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SplitSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/minidynamo.internal.v1.DataNode/Erase" => {
+                    #[allow(non_camel_case_types)]
+                    struct EraseSvc<T: DataNode>(pub Arc<T>);
+                    impl<T: DataNode> tonic::server::UnaryService<super::EraseRequest>
+                    for EraseSvc<T> {
+                        type Response = super::EraseResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EraseRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DataNode>::erase(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EraseSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -648,6 +648,69 @@ pub struct ArchiveKeys {
     pub recovery_days: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListBackupEndsRequest {
+    /// The deletions before this time are of interest. In milliseconds since the Unix epoch.
+    #[prost(uint64, tag = "1")]
+    pub before_millis: u64,
+    /// The field `next` of the last page, or empty.
+    #[prost(string, tag = "2")]
+    pub after: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListBackupEndsResponse {
+    /// By cluster and table, and oldest first. A page may have none, although others follow.
+    #[prost(message, repeated, tag = "1")]
+    pub archives: ::prost::alloc::vec::Vec<ArchiveEnd>,
+    /// Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next: ::prost::alloc::string::String,
+}
+/// A backup or a history that may have deleted data. Times are in milliseconds since the Unix epoch.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ArchiveEnd {
+    /// Its path in the store.
+    #[prost(string, tag = "1")]
+    pub path: ::prost::alloc::string::String,
+    /// "backup" or "history".
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    /// The name of its table. Empty if that is unknown.
+    #[prost(string, tag = "3")]
+    pub table: ::prost::alloc::string::String,
+    /// This cluster has the table that it was made of.
+    #[prost(bool, tag = "4")]
+    pub table_exists: bool,
+    /// Both are empty for a history, and if they are unknown.
+    #[prost(string, tag = "5")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "6")]
+    pub arn: ::prost::alloc::string::String,
+    /// The id under which the store has it.
+    #[prost(string, tag = "7")]
+    pub cluster: ::prost::alloc::string::String,
+    /// That is the present id of this cluster.
+    #[prost(bool, tag = "8")]
+    pub own: bool,
+    /// It has nothing that was deleted before this time.
+    #[prost(uint64, tag = "9")]
+    pub since_millis: u64,
+    /// The deleted data is gone by this time, if the cluster and its backups keep working. A history
+    /// that a table writes goes on without that data.
+    #[prost(uint64, optional, tag = "10")]
+    pub end_millis: ::core::option::Option<u64>,
+    /// Without `end_millis`: true if it stays until an operator acts, and false if its end is unknown.
+    #[prost(bool, tag = "11")]
+    pub stays: bool,
+    /// Why it has no `end_millis`.
+    #[prost(string, tag = "12")]
+    pub reason: ::prost::alloc::string::String,
+    /// What removes it now. Both are as in `ArchiveKeys`.
+    #[prost(string, tag = "13")]
+    pub freed_by: ::prost::alloc::string::String,
+    #[prost(uint32, optional, tag = "14")]
+    pub recovery_days: ::core::option::Option<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteBackupFilesRequest {
     /// The `path` of an `ArchiveKeys`.
     #[prost(string, tag = "1")]
@@ -903,6 +966,9 @@ pub struct TopResponse {
     /// Only for operators. Empty with `only_this_router`.
     #[prost(message, repeated, tag = "7")]
     pub nodes: ::prost::alloc::vec::Vec<TopNode>,
+    /// Of the roles with `tenant_tag`. Estimated from samples. Only for operators.
+    #[prost(message, repeated, tag = "8")]
+    pub tenants: ::prost::alloc::vec::Vec<TopRow>,
 }
 /// What the replicas on a data node do: the reads that they serve, and the writes that they apply.
 /// So a write counts on each node of its shard.
@@ -927,14 +993,15 @@ pub struct TopNode {
 /// Rates of requests. Each item of a batch or transaction counts as a request, and so does a page.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TopRow {
-    /// Empty for an access key.
+    /// Empty for an access key or a tenant.
     #[prost(string, tag = "1")]
     pub table: ::prost::alloc::string::String,
     /// The global index that has the shard or the partition key, if any.
     #[prost(string, tag = "2")]
     pub index: ::prost::alloc::string::String,
     /// The shard's number, the access key's id, or the partition key. Empty for a table. Binary values
-    /// are in Base64. The parts of an index's partition key have ", " between them.
+    /// are in Base64. The parts of an index's partition key have ", " between them. For a tenant it is
+    /// the value of its tag, or empty for the sessions without one.
     #[prost(string, tag = "3")]
     pub name: ::prost::alloc::string::String,
     /// The type of a partition key, or of each part: S, N or B. The key of a plain value is S if it is
@@ -961,6 +1028,9 @@ pub struct TopRow {
     /// For a shard: the address of its leader. Empty if that is not known.
     #[prost(string, tag = "11")]
     pub leader: ::prost::alloc::string::String,
+    /// For a tenant: the name of its role.
+    #[prost(string, tag = "12")]
+    pub role: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ZookeeperServer {
@@ -1112,6 +1182,43 @@ pub struct NodeStatus {
     /// Of its disk. Absent in the same cases, and if the file system has no limit for them.
     #[prost(message, optional, tag = "20")]
     pub inodes: ::core::option::Option<Inodes>,
+    /// Absent in the same cases as `symptoms`.
+    #[prost(message, optional, tag = "21")]
+    pub erasure: ::core::option::Option<Erasure>,
+}
+/// How far a data node has erased deleted and overwritten data from its files. Times are in
+/// milliseconds since the Unix epoch.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Erasure {
+    /// All that was deleted before this time is erased. 0 if no such time is known.
+    #[prost(uint64, tag = "1")]
+    pub erased_before_millis: u64,
+    /// By how long the node has exceeded its time limit.
+    #[prost(uint64, tag = "2")]
+    pub overdue_millis: u64,
+    /// The time that EraseDeleted has asked for, until the node has reached it. Otherwise 0.
+    #[prost(uint64, tag = "3")]
+    pub wanted_millis: u64,
+    #[prost(enumeration = "ErasurePhase", tag = "4")]
+    pub phase: i32,
+    /// How much of the running round is done.
+    #[prost(uint32, tag = "5")]
+    pub percent: u32,
+    /// What the node waits for, up to 20.
+    #[prost(message, repeated, tag = "6")]
+    pub holds: ::prost::alloc::vec::Vec<ErasureHold>,
+}
+/// Something that still has deleted data, or keeps a data node from erasing it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ErasureHold {
+    #[prost(enumeration = "ErasureHoldReason", tag = "1")]
+    pub reason: i32,
+    /// The name of its table, or the id of a table that is not listed. Empty if it concerns the node.
+    #[prost(string, tag = "2")]
+    pub table: ::prost::alloc::string::String,
+    /// It ends by this time. 0 if that is not known.
+    #[prost(uint64, tag = "3")]
+    pub until_millis: u64,
 }
 /// Each file takes an inode. A disk without free ones is full, however many bytes are free.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1339,6 +1446,29 @@ pub struct DrainNodeResponse {
     /// stopped and forgotten.
     #[prost(uint32, tag = "1")]
     pub replicas: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EraseDeletedRequest {
+    /// The ids of the data nodes to ask.
+    #[prost(string, repeated, tag = "1")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// They erase all that was deleted before this time, in milliseconds since the Unix epoch. It must
+    /// not lie in the future. Without it, the router's clock gives it.
+    #[prost(uint64, optional, tag = "2")]
+    pub before_millis: ::core::option::Option<u64>,
+    /// The nodes also cover all deletions before this call, even if clocks differ.
+    #[prost(bool, tag = "3")]
+    pub is_present: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EraseDeletedResponse {
+    /// The time that the nodes have got.
+    #[prost(uint64, tag = "1")]
+    pub before_millis: u64,
+    /// For each node that has answered: the `Erasure.erased_before_millis` that fulfils the request.
+    /// It is before `before_millis` if the node's clock is far behind.
+    #[prost(map = "string, uint64", tag = "2")]
+    pub wanted_millis: ::std::collections::HashMap<::prost::alloc::string::String, u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MoveReplicaRequest {
@@ -1716,6 +1846,8 @@ pub enum NoticeTopic {
     Settings = 12,
     /// A gap in the security.
     Security = 13,
+    /// A deleted table's last scheduled backup has expired, and stays.
+    ExpiredBackup = 14,
 }
 impl NoticeTopic {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1738,6 +1870,7 @@ impl NoticeTopic {
             Self::BackupEncryption => "NOTICE_TOPIC_BACKUP_ENCRYPTION",
             Self::Settings => "NOTICE_TOPIC_SETTINGS",
             Self::Security => "NOTICE_TOPIC_SECURITY",
+            Self::ExpiredBackup => "NOTICE_TOPIC_EXPIRED_BACKUP",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1757,6 +1890,134 @@ impl NoticeTopic {
             "NOTICE_TOPIC_BACKUP_ENCRYPTION" => Some(Self::BackupEncryption),
             "NOTICE_TOPIC_SETTINGS" => Some(Self::Settings),
             "NOTICE_TOPIC_SECURITY" => Some(Self::Security),
+            "NOTICE_TOPIC_EXPIRED_BACKUP" => Some(Self::ExpiredBackup),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ErasurePhase {
+    /// No round is due.
+    Idle = 0,
+    /// A round is about to begin, or waits for holds that should end soon.
+    Preparing = 1,
+    /// A round rewrites files.
+    Working = 2,
+    /// The holds may last. The node goes on by itself when they end.
+    Held = 3,
+}
+impl ErasurePhase {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Idle => "ERASURE_PHASE_IDLE",
+            Self::Preparing => "ERASURE_PHASE_PREPARING",
+            Self::Working => "ERASURE_PHASE_WORKING",
+            Self::Held => "ERASURE_PHASE_HELD",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ERASURE_PHASE_IDLE" => Some(Self::Idle),
+            "ERASURE_PHASE_PREPARING" => Some(Self::Preparing),
+            "ERASURE_PHASE_WORKING" => Some(Self::Working),
+            "ERASURE_PHASE_HELD" => Some(Self::Held),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ErasureHoldReason {
+    Other = 0,
+    /// A stream has records of the deletions.
+    Stream = 1,
+    /// Changes wait for the backup store.
+    History = 2,
+    /// A global index lacks changes, or must be built again.
+    Index = 3,
+    /// A shard remembers responses with items, for repeated requests.
+    Responses = 4,
+    /// A transaction is prepared, and not decided.
+    Transaction = 5,
+    /// An export, or a reader of a period's changes, has restored old items into a hidden table.
+    Export = 6,
+    /// A table or an index is being deleted.
+    DeletedTable = 7,
+    /// The parent of a split is still needed.
+    Split = 8,
+    /// The store keeps a damaged file, or can't read one.
+    DamagedFile = 9,
+    /// A replica is in quarantine.
+    Quarantine = 10,
+    /// A replica has stopped, or is being replaced.
+    Replica = 11,
+    /// A shard has no leader, or the node's replica can't follow it.
+    NoLeader = 12,
+    /// Another replica lacks entries of the log.
+    LaggingMember = 13,
+    /// The clocks of other nodes contradict this one's.
+    Clock = 14,
+    /// The disk has no room for rewritten files.
+    NoRoom = 15,
+    /// A long read still uses replaced files.
+    Reader = 16,
+    /// A replica or an export has just brought older data.
+    Arrival = 17,
+}
+impl ErasureHoldReason {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Other => "ERASURE_HOLD_REASON_OTHER",
+            Self::Stream => "ERASURE_HOLD_REASON_STREAM",
+            Self::History => "ERASURE_HOLD_REASON_HISTORY",
+            Self::Index => "ERASURE_HOLD_REASON_INDEX",
+            Self::Responses => "ERASURE_HOLD_REASON_RESPONSES",
+            Self::Transaction => "ERASURE_HOLD_REASON_TRANSACTION",
+            Self::Export => "ERASURE_HOLD_REASON_EXPORT",
+            Self::DeletedTable => "ERASURE_HOLD_REASON_DELETED_TABLE",
+            Self::Split => "ERASURE_HOLD_REASON_SPLIT",
+            Self::DamagedFile => "ERASURE_HOLD_REASON_DAMAGED_FILE",
+            Self::Quarantine => "ERASURE_HOLD_REASON_QUARANTINE",
+            Self::Replica => "ERASURE_HOLD_REASON_REPLICA",
+            Self::NoLeader => "ERASURE_HOLD_REASON_NO_LEADER",
+            Self::LaggingMember => "ERASURE_HOLD_REASON_LAGGING_MEMBER",
+            Self::Clock => "ERASURE_HOLD_REASON_CLOCK",
+            Self::NoRoom => "ERASURE_HOLD_REASON_NO_ROOM",
+            Self::Reader => "ERASURE_HOLD_REASON_READER",
+            Self::Arrival => "ERASURE_HOLD_REASON_ARRIVAL",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ERASURE_HOLD_REASON_OTHER" => Some(Self::Other),
+            "ERASURE_HOLD_REASON_STREAM" => Some(Self::Stream),
+            "ERASURE_HOLD_REASON_HISTORY" => Some(Self::History),
+            "ERASURE_HOLD_REASON_INDEX" => Some(Self::Index),
+            "ERASURE_HOLD_REASON_RESPONSES" => Some(Self::Responses),
+            "ERASURE_HOLD_REASON_TRANSACTION" => Some(Self::Transaction),
+            "ERASURE_HOLD_REASON_EXPORT" => Some(Self::Export),
+            "ERASURE_HOLD_REASON_DELETED_TABLE" => Some(Self::DeletedTable),
+            "ERASURE_HOLD_REASON_SPLIT" => Some(Self::Split),
+            "ERASURE_HOLD_REASON_DAMAGED_FILE" => Some(Self::DamagedFile),
+            "ERASURE_HOLD_REASON_QUARANTINE" => Some(Self::Quarantine),
+            "ERASURE_HOLD_REASON_REPLICA" => Some(Self::Replica),
+            "ERASURE_HOLD_REASON_NO_LEADER" => Some(Self::NoLeader),
+            "ERASURE_HOLD_REASON_LAGGING_MEMBER" => Some(Self::LaggingMember),
+            "ERASURE_HOLD_REASON_CLOCK" => Some(Self::Clock),
+            "ERASURE_HOLD_REASON_NO_ROOM" => Some(Self::NoRoom),
+            "ERASURE_HOLD_REASON_READER" => Some(Self::Reader),
+            "ERASURE_HOLD_REASON_ARRIVAL" => Some(Self::Arrival),
             _ => None,
         }
     }
@@ -3493,9 +3754,9 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("minidynamo.v1.Cluster", "Status"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the busiest tables, shards, access keys and partition keys of about the last 10 seconds,
-        /// at all routers together. Leaves out the tables that the caller may not read. Only an operator
-        /// sees other access keys than its own.
+        /// Returns the busiest tables, shards, access keys, partition keys and tenants of about the last 10
+        /// seconds, at all routers together. Leaves out the tables that the caller may not read. Only an
+        /// operator sees tenants, and other access keys than its own.
         pub async fn top(
             &mut self,
             request: impl tonic::IntoRequest<super::TopRequest>,
@@ -3619,6 +3880,32 @@ pub mod cluster_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("minidynamo.v1.Cluster", "ListBackupKeys"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// One page of the backups and histories that may have data which was deleted before a time, with
+        /// their ends. It is empty if the cluster has no backup store. Fails if the router can't read that.
+        pub async fn list_backup_ends(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListBackupEndsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListBackupEndsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/minidynamo.v1.Cluster/ListBackupEnds",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("minidynamo.v1.Cluster", "ListBackupEnds"));
             self.inner.unary(req, path, codec).await
         }
         /// Deletes a backup, a history or a catalogue by its path, also one that no list offers. Fails with
@@ -3749,6 +4036,32 @@ pub mod cluster_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("minidynamo.v1.Cluster", "DrainNode"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Has data nodes erase deleted and overwritten data from their files at full speed. Returns at
+        /// once. ListNodes shows how far they are. Safe to repeat.
+        pub async fn erase_deleted(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EraseDeletedRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::EraseDeletedResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/minidynamo.v1.Cluster/EraseDeleted",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("minidynamo.v1.Cluster", "EraseDeleted"));
             self.inner.unary(req, path, codec).await
         }
         /// Says whether every shard and ZooKeeper keep a majority without some machines. Safe to repeat.
@@ -3980,9 +4293,9 @@ pub mod cluster_server {
             &self,
             request: tonic::Request<super::StatusRequest>,
         ) -> std::result::Result<tonic::Response<super::StatusResponse>, tonic::Status>;
-        /// Returns the busiest tables, shards, access keys and partition keys of about the last 10 seconds,
-        /// at all routers together. Leaves out the tables that the caller may not read. Only an operator
-        /// sees other access keys than its own.
+        /// Returns the busiest tables, shards, access keys, partition keys and tenants of about the last 10
+        /// seconds, at all routers together. Leaves out the tables that the caller may not read. Only an
+        /// operator sees tenants, and other access keys than its own.
         async fn top(
             &self,
             request: tonic::Request<super::TopRequest>,
@@ -4020,6 +4333,15 @@ pub mod cluster_server {
             request: tonic::Request<super::ListBackupKeysRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ListBackupKeysResponse>,
+            tonic::Status,
+        >;
+        /// One page of the backups and histories that may have data which was deleted before a time, with
+        /// their ends. It is empty if the cluster has no backup store. Fails if the router can't read that.
+        async fn list_backup_ends(
+            &self,
+            request: tonic::Request<super::ListBackupEndsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListBackupEndsResponse>,
             tonic::Status,
         >;
         /// Deletes a backup, a history or a catalogue by its path, also one that no list offers. Fails with
@@ -4065,6 +4387,15 @@ pub mod cluster_server {
             request: tonic::Request<super::DrainNodeRequest>,
         ) -> std::result::Result<
             tonic::Response<super::DrainNodeResponse>,
+            tonic::Status,
+        >;
+        /// Has data nodes erase deleted and overwritten data from their files at full speed. Returns at
+        /// once. ListNodes shows how far they are. Safe to repeat.
+        async fn erase_deleted(
+            &self,
+            request: tonic::Request<super::EraseDeletedRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::EraseDeletedResponse>,
             tonic::Status,
         >;
         /// Says whether every shard and ZooKeeper keep a majority without some machines. Safe to repeat.
@@ -4484,6 +4815,51 @@ pub mod cluster_server {
                     };
                     Box::pin(fut)
                 }
+                "/minidynamo.v1.Cluster/ListBackupEnds" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListBackupEndsSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::ListBackupEndsRequest>
+                    for ListBackupEndsSvc<T> {
+                        type Response = super::ListBackupEndsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListBackupEndsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::list_backup_ends(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListBackupEndsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/minidynamo.v1.Cluster/DeleteBackupFiles" => {
                     #[allow(non_camel_case_types)]
                     struct DeleteBackupFilesSvc<T: Cluster>(pub Arc<T>);
@@ -4688,6 +5064,51 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DrainNodeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/minidynamo.v1.Cluster/EraseDeleted" => {
+                    #[allow(non_camel_case_types)]
+                    struct EraseDeletedSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::EraseDeletedRequest>
+                    for EraseDeletedSvc<T> {
+                        type Response = super::EraseDeletedResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EraseDeletedRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::erase_deleted(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EraseDeletedSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -19,6 +19,7 @@ use watchdog::tasks::{restarting, spawn_owned, spawn_owned_on};
 
 use super::clock_check::ClockCheck;
 use super::data_dir::DataDir;
+use super::eraser::{Eraser, ScheduleFile};
 use super::holes::HoleWatcher;
 use super::reclaimer::Reclaimer;
 use super::reconciler::{LastKnown, Reconciler};
@@ -30,8 +31,9 @@ use super::splitter::Splitter;
 use super::stepping_aside::SteppingAside;
 use super::{Instance, Opened, StartError, distances, parents};
 use crate::admission::Admission;
-use crate::device::{Storage, mark};
+use crate::device::{Lock, Storage, mark};
 use crate::disk_use::DiskUse;
+use crate::erasure::Limit;
 use crate::failure::Failed;
 use crate::forward::Forwarder;
 use crate::health::Health;
@@ -113,6 +115,8 @@ impl Opened {
             disk_use: watch::Sender::new(None),
             stopping: stopping.clone(),
         };
+        let erasure = &common.readers.board().erasure;
+        erasure.state.send_modify(|it| it.schedule = self.erasure);
         let (log_reader, lock) = (self.log.reader(), self.data_dir.lock());
         let (runtime, metrics) = common.start_stages(self.log)?;
         let replicas = Replicas::new(
@@ -124,6 +128,7 @@ impl Opened {
         let service = Arc::new(common.service(admission.clone(), &watcher, &metrics));
         *metrics.board.lost_copies.lock() = self.leftovers.lost_copies;
         let offer = local.offer(node, common.advertised.clone(), service.clone());
+        common.start_erasure(&service, &runtime, &watcher, &lock);
         common.start_background(
             watcher,
             &runtime,
@@ -179,7 +184,8 @@ impl Common {
             tuning,
             environment,
             self.stopping.clone(),
-        );
+        )
+        .telling(self.readers.board().erasure.clone());
         let metrics = MetricsSource {
             node: self.node,
             tables: self.readers.splits().tables.subscribe(),
@@ -189,6 +195,7 @@ impl Common {
             snapshots: snapshots.counters.clone(),
             unknown_messages: Arc::default(),
             codes: self.searches.memory.clone(),
+            erase_within: Limit(tuning.erase_within_millis),
             board: self.readers.board().clone(),
             disk_use: self.disk_use.subscribe(),
             clock: environment.clock.clone(),
@@ -296,7 +303,8 @@ impl Common {
                 environment,
                 self.failed.clone(),
                 watcher.takes_snapshots.clone(),
-            ),
+            )
+            .telling(self.readers.board().erasure.clone()),
             tasks: self.tasks.clone(),
             stop: self.stopping.clone(),
         }
@@ -394,6 +402,32 @@ impl Common {
             stepping_aside,
             SteppingAside::run,
         );
+    }
+
+    fn start_erasure(
+        &self,
+        service: &Service,
+        runtime: &Arc<Runtime>,
+        space: &Watcher,
+        lock: &Lock,
+    ) {
+        let eraser = Eraser {
+            links: service.links.clone(),
+            store: self.store.clone(),
+            runtime: runtime.clone(),
+            workers: self.workers.clone(),
+            space: space.clone(),
+        };
+        let file = ScheduleFile {
+            erasure: self.readers.board().erasure.clone(),
+            disk: self.options.storage.disk(),
+            dir: self.dir.clone(),
+            lock: lock.clone(),
+            offload: self.options.environment.offload,
+        };
+        self.start_loop("erasing deleted data", eraser.clone(), Eraser::run);
+        self.start_loop("noticing exports", eraser, Eraser::follow_exports);
+        self.start_loop("saving the state of erasure", file, ScheduleFile::run);
     }
 
     /// Runs a loop until the node stops. After a panic it starts again, with a new clone of `parts`.

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `identity.json` | a checksum, format, node id, the cluster that the node has joined, the [epochs](super::epoch) that distinguish it from its copies, and the length of its replicas' [lease promises](DataDir::promise) |
 //! | `chroot` | the path in ZooKeeper at which the node last joined its cluster |
+//! | `erasure` | the time before which deleted data is erased, and the state of that work |
 //! | `lock` | locked while a process uses the directory |
 //! | `mark` | [distinguishes](crate::device::mark) the directory from its copies |
 //! | `log/` | the log of all Raft groups |
@@ -49,6 +50,8 @@ pub(super) struct DataDir {
     identity: Identity,
     /// The format for the level of this process.
     format: u32,
+    /// The format that the directory had. `None` if this process has created it.
+    found_format: Option<u32>,
     lock: Lock,
 }
 
@@ -142,7 +145,9 @@ impl DataDir {
         if !moved && storage.is_copied(path) {
             return Err(DataDirError::Copied(path.to_owned()));
         }
-        let identity = if let Some(identity) = Identity::load(&*disk, path)? {
+        let found = Identity::load(&*disk, path)?;
+        let found_format = found.as_ref().map(|it| it.format);
+        let identity = if let Some(identity) = found {
             identity
         } else {
             let identity = Identity {
@@ -176,8 +181,19 @@ impl DataDir {
             disk,
             identity,
             format,
+            found_format,
             lock,
         })
+    }
+
+    /// Whether this process has created the directory.
+    pub(super) fn is_new(&self) -> bool {
+        self.found_format.is_none()
+    }
+
+    /// Whether an earlier release may have been the last to use the directory.
+    pub(super) fn had_old_format(&self) -> bool {
+        self.found_format.is_some_and(|it| it < FORMAT)
     }
 
     pub(super) fn node(&self) -> NodeId {
@@ -392,7 +408,12 @@ impl Identity {
 }
 
 /// Replaces a file of the directory atomically and durably.
-fn replace_file(disk: &dyn Disk, path: &Path, name: &str, content: &[u8]) -> io::Result<()> {
+pub(super) fn replace_file(
+    disk: &dyn Disk,
+    path: &Path,
+    name: &str,
+    content: &[u8],
+) -> io::Result<()> {
     let new = path.join(format!("{name}.new"));
     let file = match disk.create(&new) {
         // Left over from a crash.
@@ -409,7 +430,7 @@ fn replace_file(disk: &dyn Disk, path: &Path, name: &str, content: &[u8]) -> io:
     disk.sync_dir(path)
 }
 
-fn read(disk: &dyn Disk, path: &Path) -> io::Result<Vec<u8>> {
+pub(super) fn read(disk: &dyn Disk, path: &Path) -> io::Result<Vec<u8>> {
     let file = disk.open(path)?;
     let mut content = vec![0; file.len()? as usize];
     let count = file.read_at(&mut content, 0)?;

@@ -8,7 +8,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use storage::log::Reclaim;
+use storage::log::{Log, Reclaim};
 
 use super::space::Watcher;
 use crate::runtime::Runtime;
@@ -47,7 +47,7 @@ impl Reclaimer {
 
     /// Returns whether another step may achieve more.
     async fn step(&self) -> bool {
-        match self.runtime.reclaim_log().await {
+        match self.runtime.step_log(Log::reclaim).await {
             Some(Reclaim::Progress) => true,
             Some(Reclaim::NoRoom {
                 missing_bytes,

@@ -13,7 +13,7 @@ use super::queue::{Gathered, Next, gather, next};
 use super::workers::Workers;
 use crate::disk_use::LogActivity;
 use crate::failure::{Failed, Failure};
-use crate::log_writer::{LogJob, LogWriter};
+use crate::log_writer::{LogJob, LogStep, LogWriter};
 use crate::worker::Input;
 
 /// Approximate maximum of bytes per sync. The log accepts at most 1 GiB at once.
@@ -29,15 +29,18 @@ pub(super) enum LogWork {
         /// Notified when the records are durable. Workers get an input instead.
         done: Option<oneshot::Sender<()>>,
     },
-    /// One step to free space. It follows the writes that have gathered with it.
-    Reclaim(oneshot::Sender<Reclaim>),
+    /// It follows the writes that have gathered with it.
+    Step {
+        step: LogStep,
+        done: oneshot::Sender<Reclaim>,
+    },
 }
 
 impl LogWork {
     fn bytes(&self) -> usize {
         match self {
             Self::Write { job, .. } => job.bytes(),
-            Self::Reclaim(_) => 0,
+            Self::Step { .. } => 0,
         }
     }
 }
@@ -75,14 +78,14 @@ impl Stage for LogWrite {
 impl LogWrite {
     /// Does the work, and notifies its callers.
     fn run(&mut self, work: Vec<LogWork>) -> Result<(), LogError> {
-        let (mut jobs, mut callers, mut reclaims) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut jobs, mut callers, mut steps) = (Vec::new(), Vec::new(), Vec::new());
         for one in work {
             match one {
                 LogWork::Write { job, done } => {
                     jobs.push(job);
                     callers.extend(done);
                 }
-                LogWork::Reclaim(done) => reclaims.push(done),
+                LogWork::Step { step, done } => steps.push((step, done)),
             }
         }
         if !jobs.is_empty() {
@@ -91,8 +94,8 @@ impl LogWrite {
         for done in callers {
             let _ = done.send(());
         }
-        for done in reclaims {
-            let outcome = self.writer.reclaim().inspect_err(|it| self.fail(it))?;
+        for (step, done) in steps {
+            let outcome = self.writer.step(step).inspect_err(|it| self.fail(it))?;
             let _ = done.send(outcome);
             self.activity.lock().written_bytes = self.writer.written_bytes();
         }

@@ -9,7 +9,9 @@ use tokio::sync::oneshot;
 
 use super::combining::Combining;
 use crate::tuning::Tuning;
-use crate::worker::{ApplyJob, Callback, Input, LogBudget, ReplicaStatus, ReplicaSummary};
+use crate::worker::{
+    ApplyJob, Callback, Input, LogBudget, PurgePoints, ReplicaStatus, ReplicaSummary,
+};
 
 /// The inboxes of the workers and the queues of their appliers.
 #[derive(Clone)]
@@ -92,6 +94,15 @@ impl Workers {
     pub async fn summarize(&self, table: Option<TableId>) -> Vec<ReplicaSummary> {
         self.ask_all(|answer| Input::Summarize { table, answer })
             .await
+    }
+
+    /// See [`Input::Purge`].
+    pub(crate) async fn purge(&self, points: &Arc<PurgePoints>) -> Vec<ShardId> {
+        let purge = |answer| Input::Purge {
+            points: Arc::clone(points),
+            answer,
+        };
+        self.ask_all(purge).await
     }
 
     async fn ask_all<T: Send + 'static>(&self, ask: impl Fn(Callback<Vec<T>>) -> Input) -> Vec<T> {

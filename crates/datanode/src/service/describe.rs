@@ -9,7 +9,7 @@ use api::internal::{
     DescribeRequest, DescribeResponse, ListedTable, QuarantinedReplica, ReplicaStatus as Wire,
     RoundTrip, ShardName, UndecidedTransaction, Work,
 };
-use api::v1::ReplicaState;
+use api::v1::{Erasure, ReplicaState};
 use model::{Fate, NodeId, ShardId, TableId, Undecided, split};
 use raft::Role;
 use shard::ReadHandle;
@@ -17,6 +17,7 @@ use tonic::Status;
 
 use super::Service;
 use crate::disk_use::DiskUse;
+use crate::erasure::Limit;
 use crate::quarantine::KeptOut;
 use crate::splits::Copying;
 use crate::worker::{ReplicaStatus, ReplicaSummary};
@@ -126,6 +127,7 @@ impl Service {
             disk,
             storage,
             file_checks: Some(file_checks),
+            erasure: Some(self.erasure()),
             leader_count,
             items: replicas.iter().map(|replica| replica.items).sum(),
             bytes: replicas.iter().map(|replica| replica.bytes).sum(),
@@ -157,6 +159,12 @@ impl Service {
         let meter = &self.readers.board().work;
         let report = || meter.report(request.with_keys, |shard| self.readers.leader(shard));
         request.with_work.then(report)
+    }
+
+    fn erasure(&self) -> Erasure {
+        let limit = Limit(self.links.tuning.erase_within_millis);
+        let now = self.clock.now().wall_millis;
+        self.readers.board().erasure.report(limit, now)
     }
 
     fn doubted_tables(&self) -> Vec<u64> {

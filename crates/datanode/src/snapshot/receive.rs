@@ -19,6 +19,7 @@ use tokio::sync::oneshot;
 use tonic::Status;
 
 use super::pace::SnapshotPace;
+use crate::erasure::Erasure;
 use crate::failure::Failed;
 use crate::runtime::Workers;
 use crate::tasks::{FirstSnapshot, Tasks};
@@ -38,6 +39,7 @@ pub struct Receiver {
     failed: Failed,
     /// Whether the disk has enough space.
     has_room: Arc<AtomicBool>,
+    erasure: Arc<Erasure>,
 }
 
 /// The right to receive a snapshot for a shard.
@@ -73,7 +75,13 @@ impl Receiver {
             failed,
             has_room,
             receiving: Arc::default(),
+            erasure: Arc::default(),
         }
+    }
+
+    /// Tells the node how old the deleted data in each snapshot may be.
+    pub(crate) fn telling(self, erasure: Arc<Erasure>) -> Self {
+        Self { erasure, ..self }
     }
 
     /// Receives a whole snapshot. The answer contains the replica's index after that, or 0 if the
@@ -110,6 +118,7 @@ impl Receiver {
         if first.is_none() && !self.offer(shard, replica, &start).await {
             return Ok(unwanted);
         }
+        let _arriving = self.erasure.begin_arrival(start.erased_before_millis);
         let generation = match self
             .take_in(&start, first.map(first_generation), frames)
             .await

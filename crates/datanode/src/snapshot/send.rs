@@ -18,6 +18,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use watchdog::tasks::surviving;
 
 use super::pace::SnapshotPace;
+use crate::erasure::Erasure;
 use crate::metrics::SnapshotCounters;
 use crate::peers::Peers;
 use crate::runtime::Workers;
@@ -48,6 +49,7 @@ pub struct Sender {
     pub offload: Offload,
     scheduler: Scheduler,
     pub(crate) counters: Arc<SnapshotCounters>,
+    erasure: Arc<Erasure>,
     turns: Arc<Semaphore>,
     /// True once the node shuts down.
     stop: watch::Receiver<bool>,
@@ -72,9 +74,15 @@ impl Sender {
             offload: environment.offload,
             scheduler: environment.scheduler.clone(),
             counters: Arc::default(),
+            erasure: Arc::default(),
             turns: Arc::new(Semaphore::new(CONCURRENT)),
             stop,
         }
+    }
+
+    /// Tells followers the time before which this node has erased deleted data.
+    pub(crate) fn telling(self, erasure: Arc<Erasure>) -> Self {
+        Self { erasure, ..self }
     }
 
     /// Sends a snapshot and tells the worker the result. Aborts when the node shuts down, because
@@ -157,6 +165,8 @@ impl Sender {
             node,
             term,
         } = *snapshot;
+        // Before the view, because a later time need not hold for it.
+        let erased_before_millis = self.erasure.erased_before();
         let store = self.store.clone();
         let opened = self.read(move || {
             let most_disk_bytes = 2 * store.stats().disk_bytes + VIEW_BYTES;
@@ -175,6 +185,7 @@ impl Sender {
             index: header.index(),
             index_term: header.term(),
             header: header.encode(),
+            erased_before_millis,
         };
         let mut pace = SnapshotPace::new();
         let (mut sent, mut looked, mut kind) = (0, 0, Kind::Start(start));

@@ -144,6 +144,7 @@ fn frames() -> Vec<Result<SnapshotFrame, Status>> {
         index: header.index(),
         index_term: header.term(),
         header: header.encode(),
+        erased_before_millis: None,
     };
     let mut kinds = vec![Kind::Start(start)];
     while let Some(chunk) = source.next_chunk(100).unwrap() {

@@ -121,10 +121,30 @@ impl Links {
         command: EncodedCommand,
         limit: Duration,
     ) -> Option<Answer> {
+        self.operate(node, envelope, &Operation::Command(command), limit)
+            .await
+    }
+
+    /// Sends a small operation once to a node's replica, which may pass it to its leader.
+    pub(crate) async fn try_at(
+        &self,
+        node: NodeId,
+        shard: ShardId,
+        operation: &Operation,
+    ) -> Option<Answer> {
+        self.operate(node, Envelope::to(shard), operation, ATTEMPT)
+            .await
+    }
+
+    async fn operate(
+        &self,
+        node: NodeId,
+        envelope: Envelope,
+        operation: &Operation,
+        limit: Duration,
+    ) -> Option<Answer> {
         let deadline = Instant::now() + limit;
-        let attempt = self
-            .pool
-            .submit(node, envelope, &Operation::Command(command), deadline);
+        let attempt = self.pool.submit(node, envelope, operation, deadline);
         match attempt.outcome_by(deadline).await {
             Outcome::Answer(answer) => Some(answer),
             Outcome::NotSent(_) | Outcome::Lost => None,
@@ -147,7 +167,7 @@ impl Links {
 
     /// Whether the clocks of a majority of the shard's nodes agree with this time. Nothing is
     /// deleted because of a time that only one clock shows.
-    pub(super) async fn clocks_agree(&self, shard: ShardId, wall_millis: u64) -> bool {
+    pub(crate) async fn clocks_agree(&self, shard: ShardId, wall_millis: u64) -> bool {
         let nodes = self.place(shard).unwrap_or_default();
         let clocks = join_all(nodes.iter().map(|&node| self.told_by(node, shard))).await;
         let close = |it: &Told| it.wall_millis.abs_diff(wall_millis) < CLOCKS_AGREE_MILLIS;

@@ -1,6 +1,7 @@
 //! All inputs of a shard worker.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use api::v1::Space;
 use model::{Level, NodeId, ShardId, TableId};
@@ -52,6 +53,13 @@ pub enum Input {
     StoreDurable { points: Vec<(ShardId, Index)> },
     /// The node has no space for these entries of a group.
     LogRefused { shard: ShardId, kept_for: KeptFor },
+    /// Purges the logs up to these points, however little that frees. A group whose entries are not
+    /// durable in the state store yet is left for a repetition.
+    Purge {
+        points: Arc<PurgePoints>,
+        /// Gets the groups in which a member needs the entries.
+        answer: Callback<Vec<ShardId>>,
+    },
     /// The node has this space for the entries that follow snapshots.
     SnapshotSpace(SnapshotSpace),
     /// A snapshot for this follower is about to be read from the store.
@@ -183,6 +191,16 @@ pub enum Input {
     /// The node is shutting down: hands over all leaderships, including those that it gets later.
     HandOver,
 }
+
+/// An entry that a replica has applied.
+#[derive(Debug, Clone, Copy)]
+pub struct PurgePoint {
+    pub index: Index,
+    pub term: Term,
+}
+
+/// See [`Input::Purge`].
+pub type PurgePoints = BTreeMap<ShardId, PurgePoint>;
 
 /// What the node's disk has space for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

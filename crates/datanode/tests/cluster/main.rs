@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 mod changes;
+mod erasure;
 mod failures;
 mod splits;
 mod store;

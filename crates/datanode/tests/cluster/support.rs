@@ -383,6 +383,18 @@ impl Cluster {
         }
     }
 
+    /// Has a node erase all that was deleted so far. Returns the time that it must reach.
+    pub(crate) async fn erase(&self, number: usize) -> u64 {
+        let node = &self.running[number];
+        let request = internal::EraseRequest {
+            node: node.node_id().0,
+            before_millis: 0,
+            is_present: true,
+        };
+        let answer = client(node.address()).await.erase(request).await;
+        answer.unwrap().into_inner().wanted_millis
+    }
+
     /// Asks a node for a step of a split until it is complete or refused.
     pub(crate) async fn split_step(
         &self,

@@ -303,6 +303,14 @@ impl v1::cluster_server::Cluster for Services {
         accepted.respond(nodes::drain_node(&self.database, message, accepted.call()).await)
     }
 
+    async fn erase_deleted(
+        &self,
+        request: Request<v1::EraseDeletedRequest>,
+    ) -> Result<Response<v1::EraseDeletedResponse>, Status> {
+        let (message, accepted) = self.admin(request)?;
+        accepted.respond(nodes::erase_deleted(&self.database, message, accepted.call()).await)
+    }
+
     async fn ok_to_stop(
         &self,
         request: Request<v1::OkToStopRequest>,

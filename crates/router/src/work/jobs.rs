@@ -185,11 +185,13 @@ async fn create(
 
 /// Creates a hidden table for an export.
 async fn create_hidden(
-    admin: &Admin,
+    admin: &BackupAdmin,
     job: &Job,
     export: &Export,
     from: LoadFrom,
 ) -> Result<TableId, Stop> {
+    let since = restored_since(admin, &export.from).await;
+    let tag = since.map(|it| (TableSettings::RESTORED_SINCE.to_owned(), it.to_string()));
     let id = TableId(rand::random());
     let table = NewTable {
         id: Some(id),
@@ -198,11 +200,24 @@ async fn create_hidden(
         replicas: None,
         settings: TableSettings {
             schema: export.schema.clone(),
+            tags: tag.into_iter().collect(),
             ..TableSettings::default()
         },
         features: Features::default(),
     };
     create(admin, job, table, from).await
+}
+
+/// Data nodes must know how old the deleted data is that a hidden table brings into their files.
+async fn restored_since(admin: &BackupAdmin, from: &LoadFrom) -> Option<u64> {
+    let LoadFrom::Archive { archive, copy, .. } = *from else {
+        return None;
+    };
+    let day_millis = admin.options.timing.backups.day.as_millis() as u64;
+    let folder = backups::repository(admin).ok()?.folder(archive);
+    // The restore reports a store that fails. The start of the history is early enough.
+    let since = folder.restores_since(copy, day_millis).await;
+    Some(since.unwrap_or(archive.number))
 }
 
 /// Waits until a table meets a condition. Fails if it is deleted.

@@ -163,6 +163,7 @@ pub fn sample(route: &str) -> (Right, Vec<u8>) {
         | "ListBackupKeys"
         | "ListBackupEnds"
         | "DeleteBackupFiles"
+        | "EraseDeleted"
         | "AdvanceRetentionClock" => (Operator, Vec::new()),
         "ForgetNode" | "DrainNode" | "OkToStop" | "ReleaseHold" | "RevokeKey" => {
             (Operator, node.to_owned().encode_to_vec())

@@ -139,6 +139,10 @@ impl DataNode for Echo {
         Err(Status::unimplemented("verify"))
     }
 
+    async fn erase(&self, _: Request<internal::EraseRequest>) -> Results<internal::EraseResponse> {
+        Err(Status::unimplemented("erase"))
+    }
+
     async fn destroy(
         &self,
         _: Request<internal::DestroyRequest>,

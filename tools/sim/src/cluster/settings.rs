@@ -50,6 +50,9 @@ pub(super) fn tuning(seed: u64, scenario: &Scenario) -> Tuning {
         tuning.backfill_items = Tuning::default().backfill_items;
         tuning.max_backlog_bytes = Tuning::default().max_backlog_bytes;
         tuning.expiry_bytes_per_second = 64 << 10;
+    } else if !scenario.is_timed() && Rng::new(seed, "erasure").chance(0.25) {
+        // Rounds purge the logs and replace their files every few seconds.
+        tuning.erase_within_millis = 10_000;
     }
     tuning
 }

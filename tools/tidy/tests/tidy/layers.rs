@@ -120,6 +120,7 @@ const DATA_NODE: Layers = Layers {
         ],
         &[
             "damage",
+            "erasure",
             "read_error",
             "stalls",
             "stream_reads",

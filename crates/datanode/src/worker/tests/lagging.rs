@@ -1,12 +1,14 @@
 //! Scenario tests for members that have missed more than a group's part of the log.
 
+use std::sync::{Arc, mpsc};
+
 use model::{NodeId, ShardId};
-use raft::Index;
+use raft::{Index, Term};
 
 use super::ELECTION;
 use super::harness::{BACKLOG_BYTES, Harness, SHARD, put};
 use crate::wire::replica_id;
-use crate::worker::Input;
+use crate::worker::{Input, PurgePoint};
 
 const MIB: usize = 1 << 20;
 
@@ -198,11 +200,54 @@ fn an_outrun_voter_waits_longer_each_time_unless_the_majority_needs_it() {
     assert!(wait(&mut harness) < 20);
 }
 
+/// Has a node purge all that it has applied. Returns whether a member needs that, and whether the
+/// log is empty then.
+fn purge_for_erasure(harness: &mut Harness, node: NodeId) -> [bool; 2] {
+    let status = harness.status(node);
+    let point = PurgePoint {
+        index: Index(status.applied_index),
+        term: Term(status.term),
+    };
+    let (answer, needed) = mpsc::channel();
+    let purge = Input::Purge {
+        points: Arc::new([(SHARD, point)].into()),
+        answer: Box::new(move |it| answer.send(it).unwrap()),
+    };
+    harness.input(node, purge);
+    harness.settle();
+    let is_empty = harness.status(node).first_index > status.applied_index;
+    [needed.recv().unwrap() == [SHARD], is_empty]
+}
+
+#[test]
+fn an_erasure_purges_a_short_log_but_nothing_that_a_member_or_a_restart_needs() {
+    let (mut harness, leader, away) = with_absence(64);
+    let [_, follower] = harness.others(leader);
+    harness.settle_write(leader, "a", "1");
+    harness.ticks(5 * ELECTION);
+    for node in [leader, follower] {
+        let found = purge_for_erasure(&mut harness, node);
+        assert_eq!(found, [true, false], "the member loses its entries");
+    }
+    harness.heal();
+    harness.ticks(5 * ELECTION);
+    for node in [leader, follower, away] {
+        assert_eq!(purge_for_erasure(&mut harness, node), [false, true]);
+    }
+    harness.persist_stores(false);
+    harness.settle_write(leader, "b", "2");
+    harness.ticks(5 * ELECTION);
+    assert_eq!(purge_for_erasure(&mut harness, leader), [false, false]);
+    assert_eq!(harness.snapshots_asked(), 0);
+}
+
 #[cfg(feature = "mutants")]
 #[test]
 fn the_mutants_are_noticed() {
     use mutants::{Mutant, assert_noticed};
 
+    let test = an_erasure_purges_a_short_log_but_nothing_that_a_member_or_a_restart_needs;
+    assert_noticed(Mutant("ErasureIgnoresMember"), test, "loses its entries");
     let test = any_leader_sends_only_what_was_missed_and_all_then_purge_it;
     assert_noticed(Mutant("OnlyLeaderKeepsLog"), test, "it needs a snapshot");
     let test = a_slow_follower_gets_each_entry_once_and_is_never_full;

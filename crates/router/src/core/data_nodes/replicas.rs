@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use api::internal::{
-    ChangeMembersRequest, DestroyRequest, ExpectRequest, Member, StoredRequest, StoredResponse,
+    ChangeMembersRequest, DestroyRequest, EraseRequest, ExpectRequest, Member, StoredRequest,
+    StoredResponse,
 };
 use model::{NodeId, ShardId, TableId};
 
@@ -148,5 +149,22 @@ impl DataNodes {
             Ok(_) => Err("it can't confirm that the table is deleted".to_owned()),
             Err(status) => Err(status.message().to_owned()),
         }
+    }
+
+    /// Has a node erase deleted data. Returns the time that it must reach for that, if it answers.
+    pub(crate) async fn erase(
+        &self,
+        node: NodeId,
+        before_millis: u64,
+        is_present: bool,
+    ) -> Option<u64> {
+        let request = EraseRequest {
+            node: node.0,
+            before_millis,
+            is_present,
+        };
+        let ask = async |mut client: rpc::Client| client.erase(request).await;
+        let answer = self.pool.call(node, self.timing.describe_timeout, ask);
+        Some(answer.await.ok()?.wanted_millis)
     }
 }

@@ -1,11 +1,14 @@
-//! `Cluster.ListNodes`, `Cluster.DrainNode` and `Cluster.ForgetNode`.
+//! `Cluster.ListNodes`, `Cluster.DrainNode`, `Cluster.ForgetNode` and `Cluster.EraseDeleted`.
 
 use ::dynamodb::access::Right;
 use api::Error;
 use api::v1::{
-    DrainNodeRequest, DrainNodeResponse, ForgetNodeRequest, ForgetNodeResponse, ListNodesRequest,
-    ListNodesResponse, NodeDescription, NodeStatus,
+    DrainNodeRequest, DrainNodeResponse, EraseDeletedRequest, EraseDeletedResponse,
+    ForgetNodeRequest, ForgetNodeResponse, ListNodesRequest, ListNodesResponse, NodeDescription,
+    NodeStatus,
 };
+
+use environment::join_all;
 
 use super::ids;
 use crate::core::cluster;
@@ -60,6 +63,7 @@ pub(super) fn node_status(node: &NodeReport) -> NodeStatus {
         inodes: answer.disk.and_then(|disk| disk.inodes),
         storage: answer.storage.clone(),
         file_checks: answer.file_checks.clone(),
+        erasure: answer.erasure.clone(),
         zookeeper_distance_millis: answer.zookeeper_distance_millis,
         ..status
     }
@@ -89,5 +93,33 @@ pub(crate) async fn forget_node(
         lost_replicas: forgotten.lost_replicas,
         tombstones: forgotten.tombstones,
         already: forgotten.already,
+    })
+}
+
+pub(crate) async fn erase_deleted(
+    database: &Database,
+    request: EraseDeletedRequest,
+    call: Call<'_>,
+) -> Result<EraseDeletedResponse, Error> {
+    let admin = database.admin(call, None, Right::Operator)?;
+    let nodes = request.nodes.iter().map(|it| ids::node("nodes", it));
+    let nodes = nodes.collect::<Result<Vec<_>, _>>()?;
+    let now_millis = admin.now_millis();
+    let before_millis = request.before_millis.unwrap_or(now_millis);
+    if before_millis > now_millis && !request.is_present {
+        let message = "that time has not come yet by the router's clock: give an earlier one";
+        return Err(Error::invalid("before_millis", message));
+    }
+    let before_millis = before_millis.min(now_millis);
+    let ask = async |node| {
+        let asked = admin
+            .data_nodes
+            .erase(node, before_millis, request.is_present);
+        Some((node.to_string(), asked.await?))
+    };
+    let answers = join_all(nodes.into_iter().map(ask)).await;
+    Ok(EraseDeletedResponse {
+        before_millis,
+        wanted_millis: answers.into_iter().flatten().collect(),
     })
 }

@@ -105,8 +105,8 @@ pub(crate) async fn notices(admin: &BackupAdmin, deadline: Instant) -> Vec<Strin
     };
     let ids = fork::ids(admin);
     let present = present(admin);
-    let lost = seen.holdings.lost(&ids, &present, seen.has_lost_data);
-    let mut notices = describe(&lost, &seen.holdings.elsewhere(&ids, &present));
+    let missing = seen.holdings.lost(&ids, &present, seen.has_lost_data);
+    let mut notices = describe(&missing, &seen.holdings.elsewhere(&ids, &present));
     notices.extend(seen.unknown.clone());
     notices
 }

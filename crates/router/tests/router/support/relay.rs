@@ -317,6 +317,13 @@ impl DataNode for Passage {
         self.node.clone().verify(request).await
     }
 
+    async fn erase(
+        &self,
+        request: Request<internal::EraseRequest>,
+    ) -> Results<internal::EraseResponse> {
+        self.node.clone().erase(request).await
+    }
+
     async fn destroy(
         &self,
         request: Request<internal::DestroyRequest>,
