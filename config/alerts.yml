@@ -226,6 +226,15 @@ groups:
           description: "The cluster replaces it if another replica passes the same check. `minidynamo status` says whether it still serves. Make a new backup afterwards."
           manual: docs/operating/damaged-data.md#wrong-content
 
+      - alert: MinidynamoErasureOverdue
+        expr: minidynamo_erasure_overdue_seconds > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: Deleted data has stayed in a node's files for too long
+          description: "The node has exceeded its `--erase-within`. `minidynamo status` says what holds the data."
+          manual: docs/reference/erasure.md#what-holds-data
+
       - alert: MinidynamoFilesUnchecked
         expr: time() - (minidynamo_store_checked_timestamp_seconds > 0) > 15 * 86400
         for: 1h

@@ -15,6 +15,7 @@ pub mod delete_table;
 pub mod describe_table;
 mod described;
 pub mod drain_node;
+pub mod erase_deleted;
 pub mod export;
 pub mod forget_node;
 pub mod free_name;

@@ -181,6 +181,9 @@ fn dispatch(cli: Cli, build: Option<&str>) -> Result<(), Failure> {
         }),
         Command::StopNow(args) => commands::stop_now::run(&args),
         Command::Report(args) => commands::report::run(&args, &cli.client, build),
+        Command::EraseDeleted(args) => Context::run(&cli.client, async |context| {
+            commands::erase_deleted::run(&args, &context).await
+        }),
         Command::DrainNode(args) => Context::run(&cli.client, async |context| {
             commands::drain_node::run(&args, &context).await
         }),

@@ -8,6 +8,7 @@ pub(crate) mod backups;
 pub(crate) mod definition;
 pub mod describe;
 pub(crate) mod diagnosis;
+pub(crate) mod erasure;
 pub(crate) mod fit;
 pub(crate) mod items;
 pub mod json;

@@ -52,7 +52,7 @@ pub const GROUPS: &[Group] = &[
     },
     Group {
         task: "Protect data",
-        commands: &["certs", "key"],
+        commands: &["certs", "key", "erase-deleted"],
     },
     Group {
         task: "Inspect a cluster",

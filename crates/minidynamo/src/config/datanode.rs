@@ -1,5 +1,6 @@
 //! `minidynamo datanode`
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use ::datanode::Tuning;
@@ -13,6 +14,24 @@ use crate::size::Size;
 /// Room for a few of the largest log entries.
 const LEAST_BACKLOG_MEMORY: Size = Size(16 << 20);
 pub(crate) const CHECK_FILES_EVERY: Duration = Duration::from_hours(7 * 24);
+/// A round of erasure takes some seconds, even without data.
+const ERASE_WITHIN: RangeInclusive<Duration> =
+    Duration::from_secs(10)..=Duration::from_hours(3650 * 24);
+
+pub(crate) fn default_erase_within() -> Duration {
+    Duration::from_millis(Tuning::default().erase_within_millis)
+}
+
+/// Checks the value of `--erase-within`.
+pub(crate) fn erase_within_millis(given: Option<Duration>) -> Result<u64, Failure> {
+    let time = given.unwrap_or_else(default_erase_within);
+    if !ERASE_WITHIN.contains(&time) {
+        return Err(Failure::usage(
+            "--erase-within needs a time from 10s to 3650d",
+        ));
+    }
+    Ok(time.as_millis() as u64)
+}
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = super::AFTER_HELP)]
@@ -77,6 +96,7 @@ settings! {
         workers,
         backlog_memory,
         check_files_every,
+        erase_within,
         session_timeout,
         exit_when_stuck,
         stop_wait,
@@ -101,6 +121,7 @@ impl Settings {
             workers: None,
             backlog_memory: Some(Size(Tuning::default().max_backlog_bytes as u64)),
             check_files_every: Some(CHECK_FILES_EVERY),
+            erase_within: Some(default_erase_within()),
             session_timeout: Some(super::defaults::SESSION_TIMEOUT),
             exit_when_stuck: Some(super::stuck::ExitWhenStuck::default()),
             stop_wait: None,
@@ -111,6 +132,7 @@ impl Settings {
     pub fn tuning(&self, raft: &timing::Raft) -> Result<Tuning, Failure> {
         let mut tuning = raft.tuning()?;
         let machine = Machine::this();
+        tuning.erase_within_millis = erase_within_millis(self.erase_within)?;
         tuning.workers = machine.workers(self.workers)?;
         tuning.expiry_bytes_per_second = machine.expiry_bytes_per_second();
         tuning.vector_code_bytes = machine.vector_code_bytes(self.cache_memory);

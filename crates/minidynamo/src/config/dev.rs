@@ -73,6 +73,7 @@ settings! {
         split_load,
         split_load_after,
         slow_requests,
+        erase_within,
         /// [default: a temporary one, removed at the end]
         data_dir,
         data_mount,
@@ -109,6 +110,7 @@ impl Settings {
             split_load: None,
             split_load_after: Some(router::SplitByLoad::DEFAULT.after),
             slow_requests: None,
+            erase_within: Some(super::datanode::default_erase_within()),
             data_dir: None,
             data_mount: None,
             min_free_space: None,

@@ -111,6 +111,13 @@ macro_rules! settings {
         #[serde(deserialize_with = "crate::duration::text::deserialize_any")]
         check_files_every: std::time::Duration
     }};
+    (@shared erase_within $state:tt) => { settings! { @add $state
+        /// Remove deleted and overwritten data from the files within this time [default: 30d]
+        #[arg(value_name = "DURATION", env = "MINIDYNAMO_ERASE_WITHIN")]
+        #[arg(value_parser = crate::duration::parse_positive)]
+        #[serde(with = "crate::duration::text")]
+        erase_within: std::time::Duration
+    }};
     (@shared request_memory $state:tt) => { settings! { @add $state
         /// Memory limit for requests and responses. Requests beyond it are refused. Triggers may take as much again [default: 256MiB]
         #[arg(value_name = "SIZE", env = "MINIDYNAMO_REQUEST_MEMORY")]

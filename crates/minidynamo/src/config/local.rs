@@ -83,6 +83,10 @@ pub struct Args {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     #[arg(env = "MINIDYNAMO_STREAM_SHARD_AGE", hide_env = true)]
     pub stream_shard_age: Option<Duration>,
+    /// Remove deleted and overwritten data from the files within this time [default: 30d]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse_positive)]
+    #[arg(env = "MINIDYNAMO_ERASE_WITHIN", hide_env = true)]
+    pub erase_within: Option<Duration>,
     /// The flags for tests.
     #[command(flatten)]
     pub tests: super::controls::Flags,

@@ -14,12 +14,14 @@ use serde_json::Value;
 
 use super::{diagnosis, list};
 
+mod erasure;
 mod file_checks;
 mod operators;
 mod storage;
 mod top;
 mod zones;
 
+pub(crate) use erasure::Erasure;
 pub use operators::{drained, forgotten, nodes};
 pub use top::top;
 
@@ -573,6 +575,8 @@ struct Node<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     file_checks: Option<file_checks::FileChecks<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    erasure: Option<Erasure<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     zookeeper_distance_millis: Option<std::num::NonZeroU64>,
     #[serde(skip_serializing_if = "str::is_empty")]
     release: &'a str,
@@ -599,6 +603,7 @@ impl<'a> From<&'a v1::NodeStatus> for Node<'a> {
             release: &node.release,
             storage: node.storage.as_ref().map(Into::into),
             file_checks: node.file_checks.as_ref().map(Into::into),
+            erasure: node.erasure.as_ref().map(Into::into),
             zookeeper_distance_millis: node.zookeeper_distance_millis.try_into().ok(),
         }
     }

@@ -11,7 +11,7 @@ use api::v1::{StatusResponse, TransactionCounters};
 
 use super::diagnosis::{self, Problem, Severity};
 use super::table::{self, Column, cell};
-use super::{triggers, units};
+use super::{erasure, triggers, units};
 
 /// A headline, each problem with its advice, the transaction counters, tables of processes, and the
 /// details of the problems. `wide` shows everything.
@@ -50,7 +50,8 @@ pub(crate) fn cluster_with(status: &StatusResponse, internal: u32, wide: bool) -
         parts.push(routers(status));
     }
     parts.push(nodes(status, wide));
-    parts.extend(Some(releases(status) + &credentials(status)).filter(|it| !it.is_empty()));
+    let facts = releases(status) + &credentials(status) + &erasure::summary(&status.nodes);
+    parts.extend(Some(facts).filter(|it| !it.is_empty()));
     parts.extend(zones::parts(status, wide));
     parts.extend(file_checks::table(&status.nodes, wide));
     parts.extend(

@@ -15,6 +15,7 @@ use super::plan::{Data, FREE_BYTES_FOR_TESTS, Plan};
 use super::security::Security;
 use super::takeover::Takeover;
 use super::{directory, exposure, ports};
+use crate::config::datanode::erase_within_millis;
 use crate::config::defaults::FREE_PORT;
 use crate::config::local::Args;
 use crate::config::machine::Machine;
@@ -88,6 +89,7 @@ pub fn run(args: &Args, doubts: Vec<String>) -> Result<(), Failure> {
             // No flag raises it, and only searches take this memory.
             vector_code_bytes: Machine::this().vector_code_bytes(None).max(512 * MIB),
             store_persist_interval_millis: 250,
+            erase_within_millis: erase_within_millis(args.erase_within)?,
             expiry_delay_millis: 0,
             expiry_pause_millis: 200,
             expiry_bytes_per_second: 256 << 20,

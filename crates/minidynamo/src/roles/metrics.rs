@@ -574,6 +574,17 @@ fn add_triggers(text: &mut Exposition, triggers: &[router::TriggerHealth]) {
 fn add_node(text: &mut Exposition, metrics: &datanode::Metrics) {
     file_checks::add(text, &metrics.file_checks);
     text.gauge(
+        "minidynamo_erased_before_timestamp_seconds",
+        "All that was deleted or overwritten before this time is erased from the node's files. 0 if \
+         no such time is known.",
+        metrics.erasure.erased_before_millis / 1000,
+    );
+    text.gauge(
+        "minidynamo_erasure_overdue_seconds",
+        "For how long the node has exceeded `--erase-within`.",
+        metrics.erasure.overdue_millis / 1000,
+    );
+    text.gauge(
         "minidynamo_quarantined_replicas",
         "Replicas whose tables are missing in ZooKeeper.",
         metrics.quarantined,

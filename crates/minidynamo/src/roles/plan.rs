@@ -165,6 +165,7 @@ impl Plan {
             most_default_free_bytes,
             tuning: datanode::Tuning {
                 workers: machine.workers(settings.workers)?,
+                erase_within_millis: config::datanode::erase_within_millis(settings.erase_within)?,
                 vector_code_bytes: machine.vector_code_bytes(settings.cache_memory),
                 ..raft.tuning()?
             },

@@ -170,6 +170,11 @@ pub(super) const KINDS: &[Kind] = &[
         background::encryption,
     ),
     warning(
+        "erasure_overdue",
+        "a data node has kept deleted data for longer than `--erase-within`",
+        processes::overdue_erasure,
+    ),
+    warning(
         "zookeeper_certificate",
         "a certificate of ZooKeeper expires within 30 days",
         zookeeper::expiring_certificate,

@@ -3,9 +3,9 @@
 use api::v1::{Inodes, NodeStatus, NoticeTopic, StatusResponse};
 
 use super::{Finding, named, noticed};
-use crate::output::nodes;
 use crate::output::status::zones;
 use crate::output::units::count;
+use crate::output::{erasure, nodes};
 
 fn addresses(status: &StatusResponse, is_chosen: impl Fn(&NodeStatus) -> bool) -> Vec<&str> {
     let chosen = status.nodes.iter().filter(|it| is_chosen(it));
@@ -116,6 +116,18 @@ pub(super) fn few_inodes(status: &StatusResponse) -> Option<Finding> {
         advice: "Remove other programs' files: see \
                  docs/operating/failing-disks.md#a-disk-without-free-inodes."
             .to_owned(),
+    })
+}
+
+pub(super) fn overdue_erasure(status: &StatusResponse) -> Option<Finding> {
+    let overdue = status.nodes.iter().filter(|it| erasure::is_overdue(it));
+    let delays: Vec<_> = overdue
+        .filter_map(|node| Some(erasure::delay(node, node.erasure.as_ref()?)))
+        .collect();
+    (!delays.is_empty()).then(|| Finding {
+        summary: share(status, delays.len()) + " with OVERDUE ERASURE",
+        details: delays.concat(),
+        advice: "Run `minidynamo erase-deleted`, and see docs/reference/erasure.md.".to_owned(),
     })
 }
 
