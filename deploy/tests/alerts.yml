@@ -28,6 +28,7 @@ tests:
       - {series: 'minidynamo_stuck_parts{cluster="a"}', values: 0x120}
       - {series: 'minidynamo_task_panics_total{cluster="a"}', values: 1x120}
       - {series: 'minidynamo_keys_differ{cluster="a"}', values: 0x120}
+      - {series: 'minidynamo_erasure_overdue_seconds{cluster="a"}', values: 0x120}
       - {series: 'minidynamo_revoked_keys_in_file{cluster="a"}', values: 0x120}
       - {series: 'minidynamo_zookeeper_connected{cluster="a"}', values: 1x120}
       - {series: 'minidynamo_zookeeper_certificate_expiry_timestamp_seconds{cluster="a"}', values: 2700000x120}
@@ -70,6 +71,7 @@ tests:
       - {series: 'minidynamo_store_findings_total{cluster="DamageFound"}', values: 0+1x120}
       - {series: 'minidynamo_store_damaged_files{cluster="DamageStays"}', values: 1x120}
       - {series: 'minidynamo_wrong_replicas{cluster="WrongContent"}', values: 1x120}
+      - {series: 'minidynamo_erasure_overdue_seconds{cluster="ErasureOverdue"}', values: 1x120}
       - {series: 'minidynamo_backlog_bytes{cluster="DiskTooSlow"}', values: 60000000x120}
       - {series: 'minidynamo_disk_limit{cluster="DiskIsTheLimit"}', values: 1x120}
       - {series: 'minidynamo_follower_lag_entries{cluster="FollowerBehind"}', values: 10001x120}
