@@ -169,6 +169,7 @@ impl Service {
                 deadline: arrived + server::TIMEOUT,
                 waits_for_leader: true,
                 is_free: false,
+                is_admitted: false,
             },
             http: Some((&head.headers, body)),
             is_encrypted: peer.is_encrypted(),

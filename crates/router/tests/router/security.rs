@@ -638,6 +638,32 @@ async fn a_key_pays_for_all_that_it_makes_the_shards_read() {
 }
 
 #[tokio::test]
+async fn a_select_of_many_keys_passes_the_limit_once_and_pays_for_all() {
+    let slow = "key = [{ id = 'slow', secret = 'secret', rights = 'read', read_units = 1 },";
+    let (_cluster, router, _) = &start(&KEYS.replace("key = [", slow), |_| {}).await;
+    // The first item is small, so only the later reads can cause a debt of minutes.
+    let mut keys = Vec::new();
+    for (key, bytes) in [("AQ==", 1), ("Ag==", 390_000), ("Aw==", 390_000)] {
+        let item = json!({"key": {"B": key}, "v": {"S": "x".repeat(bytes)}});
+        let put = json!({"TableName": "existing", "Item": item});
+        send(router, "writer", "PutItem", &put).await;
+        keys.push(json!({"B": key}));
+    }
+    let select = json!({
+        "Statement": r#"SELECT "key" FROM existing WHERE "key" IN [?, ?, ?]"#,
+        "Parameters": keys,
+        "ConsistentRead": true,
+    });
+    let first = send(router, "slow", "ExecuteStatement", &select).await;
+    assert_eq!(first["Items"].as_array().map(Vec::len), Some(3), "{first}");
+    let second = send(router, "slow", "ExecuteStatement", &select).await;
+    assert!(
+        second.to_string().contains("Throttling"),
+        "unpaid: {second}"
+    );
+}
+
+#[tokio::test]
 async fn the_console_shows_the_controls_only_to_an_operator() {
     let cluster = Cluster::start(1).await;
     let mut options = cluster.options();

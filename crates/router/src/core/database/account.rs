@@ -10,7 +10,7 @@
 //!
 //! | when | what happens |
 //! |---|---|
-//! | first | refuses the operation while its key is in debt. Otherwise charges the key the least cost, so that a client does not escape by cancelling |
+//! | first | refuses the operation while its key is in debt, unless it continues a [page](super::call::PageReads). Otherwise charges the key the least cost, so that a client does not escape by cancelling |
 //! | for each attempt | counts it for the metrics, refuses a write to a [standby](super::standby), and waits for its [`turn`] |
 //! | after a success | charges the key and the turn the whole cost |
 //! | after a failure | charges the key what the error says was read |
@@ -351,7 +351,7 @@ impl<'a, T> Bill<'a, T> {
             if let (Err(error), Some(visit)) = (&admitted, call.caller.visit()) {
                 database.count_refusal(visit, None, error.reason);
             }
-            if admitted.is_ok() && !call.is_free {
+            if admitted.is_ok() && !call.is_free && !call.is_admitted {
                 admitted = database.check_rate(call, subject.uses());
             }
             if admitted.is_ok() {

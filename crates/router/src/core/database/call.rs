@@ -1,5 +1,6 @@
 //! Who asks the [`Database`](super::Database), and how long that caller waits.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ::dynamodb::access::{Principal, Right};
@@ -62,6 +63,35 @@ pub(crate) struct Call<'a> {
     pub(crate) waits_for_leader: bool,
     /// The limits of the caller's key don't apply, because it pays for this with a write.
     pub(crate) is_free: bool,
+    /// An earlier read of the same [page](PageReads) has passed the rate limit. The key still pays.
+    pub(crate) is_admitted: bool,
+}
+
+/// Hands out the calls for the reads that fill one page, such as one for each key of a `SELECT`.
+///
+/// Only the first read checks the rate limit. Otherwise a page that costs more than a bucket holds
+/// would cause the debt that refuses it, in every attempt. A page's size bounds that debt.
+pub(crate) struct PageReads<'a> {
+    call: Call<'a>,
+    /// Whether the first call was handed out.
+    has_begun: AtomicBool,
+}
+
+impl<'a> PageReads<'a> {
+    pub(crate) fn new(call: Call<'a>) -> Self {
+        Self {
+            call,
+            has_begun: AtomicBool::new(false),
+        }
+    }
+
+    /// The call for the next read. The page must end if a read fails.
+    pub(crate) fn next_call(&self) -> Call<'a> {
+        Call {
+            is_admitted: self.has_begun.swap(true, Ordering::Relaxed),
+            ..self.call
+        }
+    }
 }
 
 impl Call<'_> {
@@ -72,6 +102,7 @@ impl Call<'_> {
             deadline,
             waits_for_leader: false,
             is_free: false,
+            is_admitted: false,
         }
     }
 

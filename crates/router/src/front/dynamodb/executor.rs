@@ -21,6 +21,7 @@ use super::error::{Failure, reason_of};
 use super::{Context, Service};
 use crate::core::data_nodes::unexpected_response;
 use crate::core::database::Database;
+use crate::core::database::call::Call;
 use crate::core::database::gate::OpenTable;
 
 /// A read of an item.
@@ -43,7 +44,7 @@ impl<'a> Executor<'a> {
     /// `None` if the item does not exist.
     pub(super) async fn get(self, get: Get<'_>) -> Result<Option<EncodedItem>, Failure> {
         self.admit([part_of(&get)])?;
-        self.get_part(0, get).await
+        self.get_part(self.context.call, 0, get).await
     }
 
     pub(super) async fn write(
@@ -87,8 +88,13 @@ impl<'a> Executor<'a> {
         (self.context.attempt).map_or(Ok(()), |it| it.check_part(position))
     }
 
-    async fn get_part(self, position: usize, get: Get<'_>) -> Result<Option<EncodedItem>, Failure> {
-        let (call, table) = (self.context.call, get.0.reference());
+    async fn get_part(
+        self,
+        call: Call<'_>,
+        position: usize,
+        get: Get<'_>,
+    ) -> Result<Option<EncodedItem>, Failure> {
+        let table = get.0.reference();
         let item = self.database().get(call, table, get.1, get.2).await?;
         Ok(self.found(position, get, item))
     }

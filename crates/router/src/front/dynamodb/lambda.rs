@@ -129,6 +129,7 @@ impl Service {
             deadline,
             waits_for_leader: true,
             is_free: false,
+            is_admitted: false,
         };
         let result = calls::execute(
             &self.database,

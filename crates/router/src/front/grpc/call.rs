@@ -43,6 +43,7 @@ impl Accepted {
             deadline: self.deadline,
             waits_for_leader: false,
             is_free: false,
+            is_admitted: false,
         }
     }
 

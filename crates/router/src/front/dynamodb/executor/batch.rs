@@ -193,7 +193,8 @@ impl Executor<'_> {
                 self.check_part(part)?;
                 Ok(match plan {
                     ItemPlan::Read(lookup) => {
-                        let item = self.get_part(part, (table, &lookup.key, statement.consistency));
+                        let get = (table, &lookup.key, statement.consistency);
+                        let item = self.get_part(self.context.call, part, get);
                         Outcome::Read(statement, lookup, item.await?)
                     }
                     ItemPlan::Write(write) => {

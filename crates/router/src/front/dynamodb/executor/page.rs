@@ -10,6 +10,7 @@ use model::{Consistency, Hit, IndexSource, Page, Search, Table};
 
 use super::{Access, Executor, Failure, OpenTable, Part};
 use crate::core::access::clearance::check_indexes;
+use crate::core::database::call::{Call, PageReads};
 
 impl Executor<'_> {
     /// Plans a read. This router may not have heard of an index yet, or that it is complete. So a read
@@ -47,16 +48,22 @@ impl Executor<'_> {
             .plan(table, index.is_some(), |it| read.read(it))
             .await?;
         let (table, plan) = (&open, &plan);
+        let reads = &PageReads::new(self.context.call);
         let read_up_to = |limit: u32| async move {
             let mut plan = plan.clone();
             plan.scan.limit = plan.scan.limit.min(limit);
-            let page = self.read_page(table, &plan, consistency).await?;
+            let page = self
+                .read_page(reads.next_call(), table, &plan, consistency)
+                .await?;
             Ok((read.usage(&table.value, &page), page))
         };
         let part = Part::many(&table.value, index, Access::Page(consistency));
         let page = match self.context.attempt {
             Some(attempt) => Box::pin(attempt.page(part, read_up_to)).await?,
-            None => self.read_page(table, plan, consistency).await?,
+            None => {
+                self.read_page(reads.next_call(), table, plan, consistency)
+                    .await?
+            }
         };
         Ok((open, page))
     }
@@ -69,14 +76,18 @@ impl Executor<'_> {
         empty: Selection<'s>,
     ) -> Result<Selection<'s>, Failure> {
         let (index, consistency) = (statement.index.as_deref(), statement.consistency);
+        let reads = &PageReads::new(self.context.call);
         let fill = |mut page: Selection<'s>, limit| async move {
             page.limit_to(limit);
             while let Some(read) = page.next_read() {
+                let call = reads.next_call();
                 match read {
                     Read::Item(key) => {
-                        page.add_item(self.get_part(0, (table, &key, consistency)).await?)?;
+                        page.add_item(self.get_part(call, 0, (table, &key, consistency)).await?)?;
                     }
-                    Read::Page(it) => page.add_page(self.read_page(table, &it, consistency).await?),
+                    Read::Page(it) => {
+                        page.add_page(self.read_page(call, table, &it, consistency).await?);
+                    }
                 }
             }
             Ok((page.usage(), page))
@@ -106,11 +117,12 @@ impl Executor<'_> {
 
     async fn read_page(
         self,
+        call: Call<'_>,
         table: &OpenTable,
         plan @ Plan { index, scan }: &Plan,
         how: Consistency,
     ) -> Result<Page, Failure> {
-        let (database, call) = (self.database(), self.context.call);
+        let database = self.database();
         let page = match *index {
             Some(index) => database.scan_index(call, table, index, scan, how).await,
             None => database.scan(call, table.reference(), scan, how).await,
