@@ -51,7 +51,26 @@ pub(super) async fn with_name(context: &Context, name: &str) -> Result<Vec<Backu
             "nothing was deleted, because table {name} is still being deleted: try again when it is gone"
         )));
     }
-    of_deleted_tables(backups, &listed)
+    let backups = of_deleted_tables(backups, &listed)?;
+    if !backups.is_empty() && listed.tables.iter().all(|it| it.name != name) {
+        let request = json!({ "TableName": name });
+        let described = Call::admin(context, Operation::DescribeTable, &request).await;
+        check_absent(name, described.err())?;
+    }
+    Ok(backups)
+}
+
+/// Fails unless the `refusal` of `DescribeTable` confirms that a table which the list lacks is gone.
+/// A key's policies may allow it to delete a table's backups, while its list omits that table.
+fn check_absent(name: &str, refusal: Option<Failure>) -> Result<(), Failure> {
+    match refusal {
+        Some(failure) if failure.is(Reason::TableNotFound) => Ok(()),
+        Some(failure) => Err(failure),
+        None => Err(Failure::new(format!(
+            "nothing was deleted, because table {name} exists, but the list of tables lacks it: \
+             use a key that may list it"
+        ))),
+    }
 }
 
 /// The ids of the tables that ZooKeeper has lost, also if an operator has freed their names.
@@ -151,6 +170,14 @@ mod tests {
         );
         survey.cluster.damage = Some("its checksum is wrong".to_owned());
         assert!(lost_in(&survey).is_err());
+    }
+
+    #[test]
+    fn a_table_that_the_key_does_not_see_is_not_absent() {
+        let refused = |reason| check_absent("orders", Some(Failure::of(reason, "why")));
+        assert!(refused(Reason::TableNotFound).is_ok());
+        assert!(refused(Reason::PermissionDenied).is_err());
+        assert!(check_absent("orders", None).is_err());
     }
 
     #[test]
