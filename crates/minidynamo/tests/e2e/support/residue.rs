@@ -43,10 +43,10 @@ impl OnDisk {
     pub(crate) fn read(data_dir: &Path) -> Self {
         let files = fs::read_dir(data_dir).unwrap();
         let files = files.map(|entry| entry.unwrap().file_name().into_string().unwrap());
-        // A killed process may have left a temporary file of its mark.
+        // A killed process may have left temporary files, or not yet written its state of erasure.
         // Inodes are reserved only on a file system that limits them.
-        let is_optional = |name: &str| name == "mark.new" || name == "reserved-inodes";
-        let files: BTreeSet<_> = files.filter(|name| !is_optional(name)).collect();
+        let optional = ["mark.new", "erasure", "erasure.new", "reserved-inodes"];
+        let files: BTreeSet<_> = files.filter(|it| !optional.contains(&&**it)).collect();
         let known = [
             "chroot",
             "identity.json",
