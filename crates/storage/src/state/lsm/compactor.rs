@@ -28,7 +28,7 @@ const STOPPED_PAUSE: Duration = Duration::from_millis(250);
 const SEEK_BYTES: u64 = 2 << 10;
 /// Surveys take this fraction of the time.
 const SURVEY_PART: u32 = 100;
-/// After a merge, rewrites get this fraction of its time.
+/// After a merge, sweeps and rewrites get this fraction of its time.
 const REWRITE_PART: u32 = 2;
 /// While space is short, the search for garbage is so many times quicker.
 const HASTE: u32 = 10;
@@ -44,7 +44,7 @@ pub(super) struct Compactor {
     garbage: Garbage,
     /// It lies in the past while surveys catch up after a long merge.
     next_survey: Option<Instant>,
-    /// Until then, rewrites go before merges.
+    /// Until then, sweeps and rewrites go before merges.
     rewrites_until: Option<Instant>,
     /// The oldest journal at the last look, which changes with each flush.
     journal: u64,
@@ -145,19 +145,16 @@ impl Compactor {
         }
         drop(writer);
         let removal = is_stopped(shared.remove_hidden())?;
-        shared.serve_sweep()?;
+        if shared.serve_sweep()? && self.may_merge_wait(shared) && shared.does_sweep_go_on() {
+            return Ok(removal);
+        }
         let rewrite = self.next_rewrite(shared);
         let rewritten = shared.merge(rewrite.clone(), u64::MAX, &MergePace::default());
         match (&rewritten, rewrite.as_ref().map(|it| &it.parts[0])) {
             (Err(Stop::NoRoom), Some((run, at))) => self
                 .garbage
                 .note_stop(&shared.views.version().tree.runs[*run][at.start]),
-            (Ok(()), Some(_))
-                if Some(Instant::now()) < self.rewrites_until
-                    && !shared.writer.lock().debt.has_many_runs() =>
-            {
-                return Ok(removal);
-            }
+            (Ok(()), Some(_)) if self.may_merge_wait(shared) => return Ok(removal),
             _ => {}
         }
         let rewrite = is_stopped(rewritten)?;
@@ -177,6 +174,10 @@ impl Compactor {
         }
         self.rewrites_until = Some(Instant::now() + worked / REWRITE_PART);
         Ok(removal || rewrite || merge)
+    }
+
+    fn may_merge_wait(&self, shared: &Shared) -> bool {
+        Some(Instant::now()) < self.rewrites_until && !shared.writer.lock().debt.has_many_runs()
     }
 
     /// The search for garbage goes on while the merge rests.

@@ -29,6 +29,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -50,6 +51,8 @@ const STEP_PART: u64 = 8;
 const WINDOW_BYTES: u64 = 4 << 10;
 /// The first pass is about this share of the work.
 const FIRST_PASS_SHARE: f64 = 0.9;
+/// A caller that does not rest has ordered its next step by then.
+const NEXT_ORDER: Duration = Duration::from_millis(20);
 
 /// A step that waits for the thread.
 pub(super) struct Order {
@@ -79,13 +82,24 @@ fn unreadable<E>(_: E) -> Halt {
 }
 
 impl Shared {
-    /// Takes the step that was ordered, if there is one.
-    pub(super) fn serve_sweep(&self) -> Result<(), StoreError> {
+    /// Takes the step that was ordered, if there is one. Returns whether it has made progress.
+    pub(super) fn serve_sweep(&self) -> Result<bool, StoreError> {
         let order = self.writer.lock().sweep.take();
-        if let Some(Order { sweep, answer }) = order {
-            answer(self.step_sweep(sweep)?);
-        }
-        Ok(())
+        let Some(Order { sweep, answer }) = order else {
+            return Ok(false);
+        };
+        let step = self.step_sweep(sweep)?;
+        let has_progressed = step.outcome == SweepOutcome::Progress;
+        answer(step);
+        Ok(has_progressed)
+    }
+
+    /// Whether the next step is ordered at once.
+    pub(super) fn does_sweep_go_on(&self) -> bool {
+        let writer = &mut self.writer.lock();
+        self.changed
+            .wait_while_for(writer, |it| it.sweep.is_none(), NEXT_ORDER);
+        writer.sweep.is_some()
     }
 
     pub(super) fn step_sweep(&self, sweep: Sweep) -> Result<SweepStep, StoreError> {
