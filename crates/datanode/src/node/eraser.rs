@@ -110,7 +110,8 @@ impl Eraser {
     /// Makes a survey if one is due, and begins the round if waiting is over. Returns the pause
     /// before the next call.
     async fn approach(&self, goal: Goal, wait: &mut Option<Wait>) -> Duration {
-        wait.take_if(|it| !it.serves(goal));
+        let prepared_at = self.erasure().state.borrow().prepared_at;
+        wait.take_if(|it| it.preparation.begun != prepared_at || !it.serves(goal));
         let wait = wait.get_or_insert_with(|| self.begin_wait(goal));
         let is_same_occasion = wait.goal.occasion == goal.occasion;
         let left = wait
@@ -194,13 +195,8 @@ impl Eraser {
         let (limit, now) = (self.limit(), self.now());
         // One draw is enough, because a correction is rare.
         let random = (self.links.node.0 % 1000) as f64 / 1000.0;
-        self.erasure().state.send_if_modified(|state| {
-            let has_changed = state.schedule.correct(limit, now, random);
-            if has_changed {
-                state.prepared_at = 0;
-            }
-            has_changed
-        });
+        let state = &self.erasure().state;
+        state.send_if_modified(|it| it.correct(limit, now, random));
         now
     }
 

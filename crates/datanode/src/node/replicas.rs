@@ -319,6 +319,11 @@ impl Replicas {
         if records.is_empty() {
             return Ok(());
         }
+        // A replica that is created late gets a log with items that are deleted already.
+        let of_records = records.keys().filter_map(|shard| tables.get(&shard.table));
+        let oldest = of_records.map(|it| it.created_millis).min();
+        let erasure = &self.hands.readers.board().erasure;
+        let _arriving = erasure.begin_arrival(oldest).await?;
         self.begin(&records).await?;
         let empty_groups = records.keys().flat_map(|&group| {
             // An earlier attempt may have left a group, which was never used.

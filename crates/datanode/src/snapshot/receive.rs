@@ -118,12 +118,14 @@ impl Receiver {
         if first.is_none() && !self.offer(shard, replica, &start).await {
             return Ok(unwanted);
         }
-        let _arriving = self.erasure.begin_arrival(start.erased_before_millis);
-        let generation = match self
-            .take_in(&start, first.map(first_generation), frames)
-            .await
-        {
-            Ok(generation) => generation,
+        let taken_in = async {
+            let arriving = self.erasure.begin_arrival(start.erased_before_millis).await;
+            let arriving = arriving.map_err(Status::unavailable)?;
+            let generation = self.take_in(&start, first.map(first_generation), frames);
+            Ok::<_, Status>((generation.await?, arriving))
+        };
+        let (generation, _arriving) = match taken_in.await {
+            Ok(taken_in) => taken_in,
             Err(status) => {
                 self.workers.send(shard, Input::SnapshotAbandoned { shard });
                 self.clean(shard).await;

@@ -49,6 +49,17 @@ async fn a_replica_that_may_have_missed_a_deletion_holds_the_time_back() {
     report_when(&cluster, is_erased).await;
 }
 
+#[tokio::test]
+async fn a_replica_that_is_created_late_sets_the_time_back_to_its_tables_creation() {
+    let cluster = Cluster::start(1).await;
+    let wanted = cluster.erase(0).await;
+    report_when(&cluster, |it| it.erased_before_millis >= wanted).await;
+
+    let table = cluster.create_table("people", 1, 1).await;
+    let erasure = cluster.metrics_of(0).await.erasure;
+    assert_eq!(erasure.erased_before_millis, table.table.created_millis);
+}
+
 #[cfg(feature = "mutants")]
 #[test]
 fn the_mutant_is_noticed() {

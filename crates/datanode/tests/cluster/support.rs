@@ -339,6 +339,8 @@ impl Cluster {
         let cluster = registry::read_cluster(&*session).await.unwrap().unwrap();
         let table = Table {
             state: TableState::Available,
+            // As if the nodes learned of it late.
+            created_millis: now_millis() - 60_000,
             ..Table::new(
                 TableId(rand::random()),
                 name.parse().unwrap(),
@@ -545,12 +547,14 @@ pub(crate) async fn client(address: SocketAddr) -> DataNodeClient<tonic::transpo
         .unwrap()
 }
 
+fn now_millis() -> u64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    now.unwrap().as_millis() as u64
+}
+
 pub(crate) fn put(key: &str, value: &str) -> Command {
     static SEQUENCE: AtomicU64 = AtomicU64::new(0);
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap()
-        .as_millis() as u64;
+    let now = now_millis();
     let request = RequestId {
         client: 7,
         sequence: SEQUENCE.fetch_add(1, Ordering::Relaxed),

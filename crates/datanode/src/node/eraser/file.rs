@@ -18,14 +18,16 @@ use crate::options::Options;
 
 const NAME: &str = "erasure";
 /// The pause after a failed write, for example on a full disk.
-const RETRY: Duration = Duration::from_secs(10);
+const RETRY: Duration = Duration::from_secs(2);
 
 /// The schedule with which a node starts. Blocks.
 pub(in crate::node) fn load(data_dir: &DataDir, options: &Options) -> Schedule {
     let limit = Limit(options.tuning.erase_within_millis);
     let now = options.environment.clock.now().wall_millis;
     let stored = data_dir::read(&*options.storage.disk(), &data_dir.path().join(NAME));
-    let Some(mut schedule) = stored.ok().and_then(|it| decode(&it)) else {
+    // In a new directory, the file describes another node.
+    let stored = stored.ok().filter(|_| !data_dir.is_new());
+    let Some(mut schedule) = stored.and_then(|it| decode(&it)) else {
         return Schedule::new(now, data_dir.is_new(), limit, rand::random());
     };
     // For 0.7.0: it may have run since, and takes in old data without a note.
@@ -67,7 +69,8 @@ impl ScheduleFile {
         let mut changes = self.erasure.state.subscribe();
         let mut saved = None;
         loop {
-            let schedule = changes.borrow_and_update().schedule.for_file();
+            let setbacks = changes.borrow_and_update().setbacks;
+            let schedule = changes.borrow().schedule.for_file();
             if saved.as_ref() != Some(&schedule) {
                 if !self.save(schedule.clone()).await {
                     tokio::time::sleep(RETRY).await;
@@ -75,6 +78,7 @@ impl ScheduleFile {
                 }
                 saved = Some(schedule);
             }
+            self.erasure.saved_setbacks.send_replace(setbacks);
             // This task has the sender too.
             let _ = changes.changed().await;
         }
