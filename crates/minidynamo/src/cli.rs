@@ -193,7 +193,7 @@ pub enum Command {
     OkToStop(commands::ok_to_stop::Args),
     /// Stop a server on this machine, even if shards need it
     StopNow(commands::stop_now::Args),
-    /// Remove deleted and overwritten data from the data nodes' files now
+    /// Remove deleted data from the data nodes' files now
     EraseDeleted(commands::erase_deleted::Args),
     /// Move all replicas of a data node to other nodes
     DrainNode(commands::drain_node::Args),

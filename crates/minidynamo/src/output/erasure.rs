@@ -64,7 +64,7 @@ pub(super) fn delay(node: &NodeStatus, erasure: &Erasure) -> Vec<String> {
 fn describe(hold: &ErasureHold) -> String {
     let until = units::time(hold.until_millis + 999);
     let what = match hold.reason() {
-        Reason::Stream => &format!("its stream keeps records until {until}"),
+        Reason::Stream => &format!("its stream keeps records until {until} at the latest"),
         Reason::Responses => &format!("it keeps responses for retries until {until}"),
         Reason::History => "changes wait until the backup store has them",
         Reason::Index => "a global index must first catch up, or be built again",
@@ -127,7 +127,7 @@ mod tests {
             });
             let text = cluster(&status, false);
             let hold = "data node 127.0.0.1:1 can't erase yet: table people: its stream keeps \
-                        records until 1970-01-01 00:01:00 UTC\n";
+                        records until 1970-01-01 00:01:00 UTC at the latest\n";
             assert_eq!(text.matches(hold).count(), 1, "{text}");
             let is_problem = text.contains("\n1 of 2 data nodes with OVERDUE ERASURE\n");
             assert_eq!(is_problem, overdue_millis > 0, "{text}");

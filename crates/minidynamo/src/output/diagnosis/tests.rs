@@ -29,6 +29,7 @@ const CASES: &[(&str, Fault)] = &[
     ("zookeeper_server_down", |it| it.zookeeper_servers[0].trouble = "silent".into()),
     ("cut_link", |it| note(it, NoticeTopic::CutLink)),
     ("few_inodes", |it| it.nodes[0].inodes.get_or_insert_default().scarce = true),
+    ("erasure_overdue", |it| it.nodes[0].erasure.get_or_insert_default().overdue_millis = 1),
     ("disk_full", |it| symptoms(it).set_space(Space::NearlyFull)),
     ("disk_stalls", |it| symptoms(it).stalled = true),
     ("disk_stalls", |it| symptoms(it).stalls_repeatedly = true),

@@ -39,7 +39,7 @@ fn fill(store: &LsmStore) {
     for number in 0..ITEMS {
         batch.put(
             key(number),
-            [secret(number, 1), random_bytes(number, 200)].concat(),
+            [secret(number, 1), random_bytes(number * 4 + 2, 200)].concat(),
         );
     }
     store.write_table(batch);
