@@ -32,3 +32,8 @@ async fn duckdb_adds_up_an_export_without_rounding() {
 async fn postgres_follows_a_table_despite_repeated_batches_and_an_old_export() {
     check("postgres_follower").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tenant_is_exported_restored_and_erased_without_touching_the_others() {
+    check("one_tenant").await;
+}
