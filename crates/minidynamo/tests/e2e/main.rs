@@ -19,6 +19,7 @@ mod disks;
 mod distance;
 mod drill;
 mod dynamodb;
+mod erasure;
 mod error_codes;
 mod failover;
 mod global_tables;
