@@ -55,6 +55,8 @@ pub(super) struct Eraser {
 struct Wait {
     preparation: Preparation,
     goal: Goal,
+    /// When it began, or an operator last asked anew. The patience with holds counts from then.
+    since: u64,
     /// When the last survey ended, and the pause before the next.
     surveyed_at: u64,
     pause: Duration,
@@ -114,6 +116,9 @@ impl Eraser {
         wait.take_if(|it| it.preparation.begun != prepared_at || !it.serves(goal));
         let wait = wait.get_or_insert_with(|| self.begin_wait(goal));
         let is_same_occasion = wait.goal.occasion == goal.occasion;
+        if !is_same_occasion && goal.occasion == Occasion::Request {
+            wait.since = self.now();
+        }
         let left = wait
             .pause
             .checked_sub(between(self.now(), wait.surveyed_at));
@@ -122,7 +127,7 @@ impl Eraser {
         }
         let holds = self.survey(&mut wait.preparation).await;
         let (now, begun) = (self.now(), wait.preparation.begun);
-        let waited = between(now, begun);
+        let waited = between(now, wait.since);
         let obstacles = self.describe(&holds, goal.time);
         let may_pass = is_worth_waiting(&obstacles, waited, now);
         let begins = match goal.occasion {
@@ -157,6 +162,7 @@ impl Eraser {
         Wait {
             preparation: Preparation::new(begun),
             goal,
+            since: begun,
             surveyed_at: begun,
             pause: Duration::ZERO,
         }

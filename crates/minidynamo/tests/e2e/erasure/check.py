@@ -53,9 +53,8 @@ def by_command():
     assert_stream_holds(cluster, report)
     assert {it["kind"] for it in report["copies"]["archives"] if it["table"] == "archived"} == {"backup", "history"}
 
-    before = cluster.clock.now()
     cluster.clock.skip(DAY + HOUR)
-    cluster.erase("--before", utc(before))
+    cluster.erase("--before", utc(report["before_millis"]))
     data.assert_erased()
 
     # Each of these restores the deleted items into a hidden table.
