@@ -145,9 +145,7 @@ impl Compactor {
         }
         drop(writer);
         let removal = is_stopped(shared.remove_hidden())?;
-        if shared.serve_sweep()? && self.may_merge_wait(shared) && shared.does_sweep_go_on() {
-            return Ok(removal);
-        }
+        let has_swept = shared.serve_sweep()?;
         let rewrite = self.next_rewrite(shared);
         let rewritten = shared.merge(rewrite.clone(), u64::MAX, &MergePace::default());
         match (&rewritten, rewrite.as_ref().map(|it| &it.parts[0])) {
@@ -158,6 +156,9 @@ impl Compactor {
             _ => {}
         }
         let rewrite = is_stopped(rewritten)?;
+        if has_swept && !rewrite && self.may_merge_wait(shared) && shared.does_sweep_go_on() {
+            return Ok(removal);
+        }
         // A drop may have come during the rewrite.
         let removal =
             removal || shared.has_waiting_work.load(Relaxed) && is_stopped(shared.remove_hidden())?;
