@@ -42,6 +42,8 @@ pub(crate) struct State {
     pub(crate) prepared_at: u64,
     /// The oldest data that has arrived since the last survey began.
     pub(crate) arrival: Option<Hold>,
+    /// The time of each arrival that is under way.
+    arriving: Vec<Option<u64>>,
     /// What keeps the node from its goal, or its round from going on.
     pub(crate) holds: Vec<v1::ErasureHold>,
     /// Whether these will probably last.
@@ -51,6 +53,12 @@ pub(crate) struct State {
 }
 
 impl State {
+    /// The arrivals since the last survey began, and those that are under way.
+    pub(crate) fn arrivals(&self) -> Vec<Hold> {
+        let under_way = self.arriving.iter().map(|&since| Hold::of_arrival(since));
+        under_way.chain(self.arrival.clone()).collect()
+    }
+
     /// Removes the times that a clock which was ahead has left. Returns whether there were any.
     pub(crate) fn correct(&mut self, limit: Limit, now: u64, random: f64) -> bool {
         let has_changed = self.schedule.correct(limit, now, random)
@@ -73,6 +81,11 @@ impl Drop for Arriving {
     fn drop(&mut self) {
         // A round may have ended meanwhile.
         self.erasure.note_arrival(self.since);
+        self.erasure.state.send_modify(|state| {
+            if let Some(at) = state.arriving.iter().position(|it| *it == self.since) {
+                state.arriving.swap_remove(at);
+            }
+        });
     }
 }
 
@@ -92,10 +105,7 @@ impl Erasure {
                 return;
             }
             let earlier = state.arrival.as_ref().map_or(since, |it| it.since);
-            state.arrival = Some(Hold {
-                since: since.min(earlier),
-                ..Hold::of_node(Reason::Arrival)
-            });
+            state.arrival = Some(Hold::of_arrival(since.min(earlier)));
         });
     }
 
@@ -105,6 +115,11 @@ impl Erasure {
         self: &Arc<Self>,
         since: Option<u64>,
     ) -> Result<Arriving, &'static str> {
+        self.state.send_modify(|it| it.arriving.push(since));
+        let arriving = Arriving {
+            erasure: Arc::clone(self),
+            since,
+        };
         self.note_arrival(since);
         let setbacks = self.state.borrow().setbacks;
         let mut saved = self.saved_setbacks.subscribe();
@@ -112,10 +127,7 @@ impl Erasure {
         if timeout(SAVE_TIMEOUT, is_saved).await != Ok(true) {
             return Err("the node can't write its file `erasure`");
         }
-        Ok(Arriving {
-            erasure: Arc::clone(self),
-            since,
-        })
+        Ok(arriving)
     }
 
     /// Has the node erase all that was deleted before a time, at full speed. With `is_present`, that
@@ -224,7 +236,10 @@ mod tests {
         assert_eq!(erasure.erased_before(), Some(NOW - 9));
         let schedule = Schedule::new(NOW, true, Limit(1 << 30), 0.5);
         erasure.state.send_modify(|it| it.schedule = schedule);
+        let held = [Hold::of_arrival(Some(NOW - 9))];
+        assert_eq!(erasure.state.borrow().arrivals(), held);
         drop(arriving);
+        assert_eq!(erasure.state.borrow().arrivals(), []);
         assert_eq!(erasure.erased_before(), Some(NOW - 9));
         drop(erasure.begin_arrival(None).await);
         assert_eq!(erasure.erased_before(), None);

@@ -31,6 +31,13 @@ impl Hold {
         }
     }
 
+    pub(crate) fn of_arrival(since: Option<u64>) -> Self {
+        Self {
+            since,
+            ..Self::of_node(Reason::Arrival)
+        }
+    }
+
     /// Whether it may have data that was deleted before this time.
     pub(crate) fn prevents(&self, goal: u64) -> bool {
         self.since < Some(goal)

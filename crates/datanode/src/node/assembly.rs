@@ -31,7 +31,7 @@ use super::splitter::Splitter;
 use super::stepping_aside::SteppingAside;
 use super::{Instance, Opened, StartError, distances, parents};
 use crate::admission::Admission;
-use crate::device::{Lock, Storage, mark};
+use crate::device::{Storage, mark};
 use crate::disk_use::DiskUse;
 use crate::erasure::Limit;
 use crate::failure::Failed;
@@ -128,7 +128,7 @@ impl Opened {
         let service = Arc::new(common.service(admission.clone(), &watcher, &metrics));
         *metrics.board.lost_copies.lock() = self.leftovers.lost_copies;
         let offer = local.offer(node, common.advertised.clone(), service.clone());
-        common.start_erasure(&service, &runtime, &watcher, &lock);
+        common.start_erasure(&service, &runtime, &watcher, &self.data_dir);
         common.start_background(
             watcher,
             &runtime,
@@ -409,7 +409,7 @@ impl Common {
         service: &Service,
         runtime: &Arc<Runtime>,
         space: &Watcher,
-        lock: &Lock,
+        data_dir: &DataDir,
     ) {
         let eraser = Eraser {
             links: service.links.clone(),
@@ -422,7 +422,8 @@ impl Common {
             erasure: self.readers.board().erasure.clone(),
             disk: self.options.storage.disk(),
             dir: self.dir.clone(),
-            lock: lock.clone(),
+            stamp: data_dir.stamp(),
+            lock: data_dir.lock(),
             offload: self.options.environment.offload,
         };
         self.start_loop("erasing deleted data", eraser.clone(), Eraser::run);

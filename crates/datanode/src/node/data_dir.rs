@@ -196,6 +196,11 @@ impl DataDir {
         self.found_format.is_some_and(|it| it < FORMAT)
     }
 
+    /// Differs between nodes, and between the formats that they write.
+    pub(super) fn stamp(&self) -> String {
+        format!("{} {}", self.identity.node, self.format)
+    }
+
     pub(super) fn node(&self) -> NodeId {
         self.identity.node
     }

@@ -170,7 +170,7 @@ impl Eraser {
 
     fn begin_round(&self, begun: u64, mut holds: Vec<Hold>) {
         self.erasure().state.send_modify(|state| {
-            holds.extend(state.arrival.clone());
+            holds.extend(state.arrivals());
             state.schedule.begin(begun, reach_of(begun, &holds));
             state.share = 0.0;
         });

@@ -211,7 +211,7 @@ impl Eraser {
         }
         holds.extend(self.holds_of_holes(&shards));
         holds.extend(self.holds_of_exports());
-        holds.extend(self.erasure().state.borrow().arrival.clone());
+        holds.extend(self.erasure().state.borrow().arrivals());
         holds
     }
 
