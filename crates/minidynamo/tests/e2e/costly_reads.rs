@@ -53,7 +53,9 @@ fn reads() -> [(&'static str, &'static str, Value, u32); 3] {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slow_read_logs_its_index_and_counts_its_items() {
     let directory = Directory::of_this_test();
-    let mut dev = dev(&directory).with_variable("MINIDYNAMO_SLOW_REQUESTS", "0.01ms");
+    let mut dev = dev(&directory)
+        .with_variable("MINIDYNAMO_SLOW_REQUESTS", "0.01ms")
+        .with_variable("MINIDYNAMO_LOG_LEVEL", "info");
     dev.start().await;
     let http = Http::of(&dev);
     let created = http.call("CreateTable", definition(), "").await;
