@@ -138,6 +138,7 @@ impl Eraser {
         };
         wait.goal = goal;
         wait.surveyed_at = now;
+        self.show(obstacles, !begins && !may_pass);
         if begins {
             self.begin_round(begun, holds);
             // The preparation is kept only for a goal that this round can't reach.
@@ -145,7 +146,6 @@ impl Eraser {
             wait.goal.occasion = Occasion::CatchUp;
             return Duration::ZERO;
         }
-        self.show(obstacles, !may_pass);
         let longest = match goal.occasion {
             Occasion::Request => LONGEST_PAUSE_OF_REQUEST,
             _ => LONGEST_PAUSE.min(Duration::from_millis(self.limit().days(1))),
@@ -174,7 +174,6 @@ impl Eraser {
             state.schedule.begin(begun, reach_of(begun, &holds));
             state.share = 0.0;
         });
-        self.show(Vec::new(), false);
     }
 
     /// The holds that prevent a goal, for the status.

@@ -22,7 +22,7 @@ const SILENCE_TIMEOUT: Duration = Duration::from_secs(15);
 
 const EXAMPLES: &str = "\
 It deletes no item. The data nodes go on if you end the command.
-Exit codes: 0 if all data nodes have erased all up to the time, 1 if something still holds data.
+Exit codes: 0 if all data nodes have erased all up to the time, 1 if that is not certain.
 Backups and histories are listed, but don't change the exit code.
 
 Examples:
@@ -73,10 +73,7 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
         failure
     })?;
     let copies = copies::find(&context.client, erasing.before_millis).await;
-    let obstacles: Vec<_> = nodes
-        .iter()
-        .flat_map(|(node, standing)| standing.obstacles(node))
-        .collect();
+    let obstacles = standing::obstacles(&nodes);
     let statuses = nodes.iter().map(|(node, _)| node);
     let is_erased = nodes.iter().all(|(_, it)| *it == Standing::Done);
     output::print(&if context.json() {
@@ -89,8 +86,10 @@ pub async fn run(args: &Args, context: &Context) -> Result<(), Failure> {
             "copies": copies,
         }))
     } else {
-        let obstacles = obstacles.iter().map(|line| format!("{line}\n"));
-        erasure::headline(statuses) + &obstacles.collect::<Vec<_>>().concat() + &copies.text()
+        let lead = if is_erased { "" } else { "so far, " };
+        let mut text = format!("{lead}{}", erasure::headline(statuses));
+        text.extend(obstacles.iter().map(|line| format!("{line}\n")));
+        text + &copies.text()
     })?;
     if is_erased {
         return Ok(());

@@ -3,6 +3,7 @@
 use api::v1::{Erasure, ErasureHold, ErasureHoldReason as Reason, NodeStatus};
 
 use super::units;
+use crate::moment;
 
 /// The time before which all deletions are erased on all these nodes. `None` if one doesn't know.
 pub(crate) fn erased_before<'a>(nodes: impl IntoIterator<Item = &'a NodeStatus>) -> Option<u64> {
@@ -18,7 +19,7 @@ pub(crate) fn erased_on(node: &NodeStatus) -> Option<u64> {
 /// One line for the whole cluster.
 pub(crate) fn headline<'a>(nodes: impl IntoIterator<Item = &'a NodeStatus> + Clone) -> String {
     if let Some(millis) = erased_before(nodes.clone()) {
-        let time = units::time(millis);
+        let time = moment::format(millis);
         return format!("the data nodes have erased all that was deleted before {time}\n");
     }
     let unknown = nodes.into_iter().filter(|it| erased_on(it).is_none());
@@ -65,9 +66,9 @@ fn describe(hold: &ErasureHold) -> String {
     let until = units::time(hold.until_millis + 999);
     let what = match hold.reason() {
         Reason::Stream => &format!("its stream keeps records until {until} at the latest"),
-        Reason::Responses => &format!("it keeps responses for retries until {until}"),
+        Reason::Responses => &format!("it keeps responses for retries until {until} at the latest"),
         Reason::History => "changes wait until the backup store has them",
-        Reason::Index => "a global index must first catch up, or be built again",
+        Reason::Index => "a global index must first catch up, or be deleted if it has failed",
         Reason::Transaction => "a transaction must first be decided",
         Reason::Export => "an export or `changes` has restored old items, until it ends",
         Reason::DeletedTable => "it is still being deleted",
@@ -76,7 +77,7 @@ fn describe(hold: &ErasureHold) -> String {
         Reason::Quarantine => "a replica is in quarantine, until ZooKeeper lists its table again",
         Reason::Replica => "a replica must first start, or be replaced",
         Reason::NoLeader => "a shard needs a leader, and this node must catch up with it",
-        Reason::LaggingMember => "the log stays until another replica has it, or is replaced",
+        Reason::LaggingMember => "the log stays for another node that has missed writes",
         Reason::Clock => "the node's clock must first be corrected",
         Reason::NoRoom => "the disk needs free space to rewrite files",
         Reason::Reader => "a snapshot or a check reads replaced files, until it ends",

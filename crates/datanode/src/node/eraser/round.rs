@@ -41,7 +41,7 @@ impl Eraser {
         if let Some(sweep) = sweep {
             work.sweep_store(sweep).await;
         }
-        self.show(Vec::new(), false);
+        work.note_progress();
     }
 }
 

@@ -1,7 +1,5 @@
 //! Judges how far a data node has come with a request.
 
-use std::collections::BTreeSet;
-
 use api::v1::{ErasurePhase, NodeStatus};
 
 use crate::output::erasure;
@@ -56,17 +54,25 @@ impl Standing {
     }
 
     /// Lines that say why the node is not done.
-    pub(super) fn obstacles(self, node: &NodeStatus) -> Vec<String> {
+    fn obstacles(self, node: &NodeStatus) -> Vec<String> {
         let why = match self {
             Self::Done => return Vec::new(),
             Self::Unasked | Self::Working(_) | Self::Held => return erasure::holds(node),
             Self::Silent => "does not answer",
-            Self::Down => "is down: start it, or forget it and wipe its disk",
+            Self::Down => "is down: start it, or replace it and wipe its disk",
             Self::TooOld => "runs a release that does not erase: upgrade it",
             Self::ClockBehind => "has a clock that is behind the router's: correct it",
         };
         vec![format!("data node {} {why}", node.address)]
     }
+}
+
+/// Why the nodes are not done. One that is down comes first, because it holds the others up.
+pub(super) fn obstacles(nodes: &[(NodeStatus, Standing)]) -> Vec<String> {
+    let mut nodes: Vec<_> = nodes.iter().collect();
+    nodes.sort_by_key(|(_, it)| !matches!(it, Standing::Down | Standing::Silent));
+    let lines = nodes.iter().flat_map(|(node, it)| it.obstacles(node));
+    lines.collect()
 }
 
 /// One line. It changes only when something has happened.
@@ -80,8 +86,7 @@ pub(super) fn progress(nodes: &[(NodeStatus, Standing)]) -> String {
     let percent = sum / nodes.len().max(1) as u32 / PERCENT_STEP * PERCENT_STEP;
     let done = nodes.iter().filter(|(_, it)| *it == Standing::Done).count();
     let line = format!("{percent} %, {done} of {} data nodes done", nodes.len());
-    let obstacles = nodes.iter().flat_map(|(node, it)| it.obstacles(node));
-    match obstacles.collect::<BTreeSet<_>>().first() {
+    match obstacles(nodes).first() {
         Some(obstacle) => format!("{line}; {obstacle}"),
         None => line,
     }

@@ -127,7 +127,7 @@ pub(super) fn overdue_erasure(status: &StatusResponse) -> Option<Finding> {
     (!delays.is_empty()).then(|| Finding {
         summary: share(status, delays.len()) + " with OVERDUE ERASURE",
         details: delays.concat(),
-        advice: "Run `minidynamo erase-deleted`, and see docs/reference/erasure.md.".to_owned(),
+        advice: "End what holds the data: see docs/reference/erasure.md.".to_owned(),
     })
 }
 
