@@ -258,16 +258,22 @@ impl Schedule {
         self.postponed_until = None;
     }
 
+    /// Until the running round should end. With zero, it is late.
+    pub(crate) fn time_left(&self, limit: Limit, now: u64) -> Duration {
+        let planned_end =
+            self.round.as_ref().map_or(now, |it| it.begun) + limit.days(1 + WORK_DAYS);
+        let latest_end = self.since + limit.days(LIMIT_DAYS - WORK_DAYS);
+        Duration::from_millis(planned_end.min(latest_end).saturating_sub(now))
+    }
+
     /// The pause after a step that has done so many bytes of work. It has taken the round from the
     /// share `before` to the share `after`, each from 0 to 1.
     pub(crate) fn rest(&self, limit: Limit, now: u64, bytes: u64, shares: [f64; 2]) -> Duration {
         let [before, after] = shares;
-        let Some(round) = self.round.as_ref().filter(|it| !it.is_hurried) else {
+        if self.round.as_ref().is_none_or(|it| it.is_hurried) {
             return Duration::ZERO;
-        };
-        let planned_end = round.begun + limit.days(1 + WORK_DAYS);
-        let latest_end = self.since + limit.days(LIMIT_DAYS - WORK_DAYS);
-        let left = Duration::from_millis(planned_end.min(latest_end).saturating_sub(now));
+        }
+        let left = self.time_left(limit, now);
         let part = (after - before) / (1.0 - before).max(f64::EPSILON);
         let spread = left.mul_f64(part.clamp(0.0, 1.0));
         spread.min(Duration::from_secs_f64(bytes as f64 / LEAST_RATE))

@@ -18,6 +18,9 @@ pub struct Sweep {
     /// Whether the store has kept a damaged file during this sweep.
     pub(super) met_hole: bool,
     pub(super) stage: Stage,
+    /// Set it to make the next step hurry, even if clients then wait longer.
+    #[serde(skip)]
+    pub is_late: bool,
     /// The tables that the present pass has written.
     #[serde(skip)]
     pub(super) clean: BTreeSet<u64>,

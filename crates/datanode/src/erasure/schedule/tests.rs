@@ -46,6 +46,8 @@ fn a_small_a_late_and_a_requested_round_do_not_dawdle() {
     let rest = |it: &Schedule, now| it.rest(LIMIT, now, 8_000_000, [0.0, 0.5]);
     assert_eq!(rest(&schedule, START), Duration::from_secs(2));
     assert_eq!(rest(&schedule, START + 9 * DAY), Duration::ZERO);
+    assert!(!schedule.time_left(LIMIT, START + 7 * DAY).is_zero());
+    assert!(schedule.time_left(LIMIT, START + 9 * DAY).is_zero());
     schedule.ask(START, START);
     schedule.lower(None);
     schedule.ask(START, START);

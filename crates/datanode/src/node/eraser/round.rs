@@ -78,6 +78,7 @@ impl Work<'_> {
         let mut share = 0.0;
         loop {
             self.go_on()?;
+            sweep.is_late = self.is_late();
             let step = or_wait_for_restart(self.step(sweep).await).await;
             sweep = step.sweep;
             let saves = saved_at.elapsed() >= SAVE_EVERY;
@@ -105,6 +106,12 @@ impl Work<'_> {
             }
             share = step.share;
         }
+    }
+
+    fn is_late(&self) -> bool {
+        let (limit, now) = (self.eraser.limit(), self.eraser.now());
+        let state = self.eraser.erasure().state.borrow();
+        state.schedule.time_left(limit, now).is_zero()
     }
 
     /// `None` if the store has failed.

@@ -94,6 +94,13 @@ impl Shared {
         self.changed.notify_all();
     }
 
+    /// Whether the debt, the space or a late sweep allow no rests.
+    pub(super) fn is_pressed(&self) -> bool {
+        let writer = self.writer.lock();
+        let is_sweep_late = writer.sweep.as_ref().is_some_and(|it| it.sweep.is_late);
+        writer.debt.leeway() < 0.0 || self.is_short(&writer) || is_sweep_late
+    }
+
     /// Whether space is short.
     pub(super) fn is_short(&self, writer: &Writer) -> bool {
         self.spare_bytes.load(Relaxed) < writer.activity.table_bytes / SHORT_PART
@@ -184,10 +191,9 @@ impl Compactor {
     /// The search for garbage goes on while the merge rests.
     fn pace<'a>(&'a mut self, shared: &'a Shared, allowance: u64) -> MergePace<'a> {
         let is_awaited = || {
-            let writer = shared.writer.lock();
-            let is_pressed = writer.debt.leeway() < 0.0 || shared.is_short(&writer);
-            drop(writer);
-            is_pressed || self.do_scans_suffer(shared) || self.next_rewrite(shared).is_some()
+            shared.is_pressed()
+                || self.do_scans_suffer(shared)
+                || self.next_rewrite(shared).is_some()
         };
         MergePace::new(shared, allowance, Box::new(is_awaited))
     }

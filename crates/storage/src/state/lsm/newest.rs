@@ -10,6 +10,11 @@ use crate::state::StoreError;
 /// Passing this many bytes takes about as long as passing one more entry.
 const ENTRY_BYTES: u64 = 1 << 10;
 
+/// What it takes to pass an entry.
+pub(super) fn work_for(entry: &Entry) -> u64 {
+    1 + entry.bytes() / ENTRY_BYTES
+}
+
 /// It ends at the first error, because the failed source may have newer entries than the others.
 pub(super) struct Newest<'a> {
     /// Nothing is read before the first step.
@@ -65,7 +70,7 @@ impl<'a> Newest<'a> {
             self.budget = self.budget.checked_sub(1).ok_or(StoreError::WouldWait)?;
             self.versions += 1;
             pulse::beat();
-            self.work += 1 + entry.bytes() / ENTRY_BYTES;
+            self.work += work_for(&entry);
             let rank = |it: &Entry| (it.seqno, it.value.is_some());
             if newest.as_ref().is_none_or(|it| rank(it) < rank(&entry)) {
                 newest = Some(entry);

@@ -15,7 +15,7 @@
 //! times its steps, sleeps, and reports the speed to the debt.
 //!
 //! A merge does not rest while writers are idle, while other work waits for it, or after a bulk
-//! writer has come.
+//! writer has come. A [sweep](super::sweep) rests by the same rules.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -110,7 +110,55 @@ impl<'a> MergePace<'a> {
     }
 }
 
-/// Cuts the work on one range of a merge into steps. After each step, it may report and rest.
+/// Cuts work into steps, and rests after a step while writers are active.
+pub(super) struct Steps<'a> {
+    shared: &'a Shared,
+    /// When the present step began.
+    begun: Instant,
+    /// The work of the present step so far.
+    work: u64,
+    /// [`Shared::added_bytes`] after the last step.
+    seen_added_bytes: u64,
+    /// When that value was last seen to change. If that was long ago, writers are idle.
+    seen_added_at: Option<Instant>,
+}
+
+impl<'a> Steps<'a> {
+    pub(super) fn new(shared: &'a Shared) -> Self {
+        Self {
+            shared,
+            begun: Instant::now(),
+            work: 0,
+            seen_added_bytes: shared.added_bytes.load(Relaxed),
+            seen_added_at: None,
+        }
+    }
+
+    /// Returns the time of the step if this work completes it. Then call [`Self::end`].
+    pub(super) fn add(&mut self, work: u64) -> Option<Duration> {
+        self.work += work;
+        (self.work >= STEP_WORK).then(|| self.begun.elapsed().min(LONGEST_STEP))
+    }
+
+    /// Ends a step that took so long. Returns how long it has rested.
+    pub(super) fn end(&mut self, step_time: Duration, may_rest: impl FnOnce() -> bool) -> Duration {
+        let added_bytes = self.shared.added_bytes.load(Relaxed);
+        if added_bytes != self.seen_added_bytes {
+            self.seen_added_bytes = added_bytes;
+            self.seen_added_at = Some(Instant::now());
+        }
+        let mut rest = Duration::ZERO;
+        if self.seen_added_at.is_some_and(|it| it.elapsed() < IDLE) && may_rest() {
+            rest = (step_time * REST_PER_STEP).min(LONGEST_REST);
+            std::thread::sleep(rest);
+        }
+        self.begun = Instant::now();
+        self.work = 0;
+        rest
+    }
+}
+
+/// Paces the work on one range of a merge. After each step, it may report and rest.
 pub(super) struct RangePacer<'a, 'b> {
     /// The store.
     shared: &'a Shared,
@@ -120,18 +168,11 @@ pub(super) struct RangePacer<'a, 'b> {
     range: &'a Range,
     /// The number of ranges that run at once.
     ranges: u32,
-    /// When the present step began.
-    step_begun: Instant,
-    /// The work of the present step so far.
-    step_work: u64,
+    steps: Steps<'a>,
     /// How many of the range's bytes were done at the last report.
     reported_bytes: u64,
     /// The time of all steps since the last report.
     unreported_time: Duration,
-    /// [`Shared::added_bytes`] after the last step.
-    seen_added_bytes: u64,
-    /// When this range first saw that value. If that was long ago, writers are idle.
-    seen_added_at: Instant,
 }
 
 impl<'a, 'b> RangePacer<'a, 'b> {
@@ -141,41 +182,36 @@ impl<'a, 'b> RangePacer<'a, 'b> {
         range: &'a Range,
         ranges: usize,
     ) -> Self {
-        let now = Instant::now();
         Self {
             shared,
             pace,
             range,
             ranges: ranges as u32,
-            step_begun: now,
-            step_work: 0,
+            steps: Steps {
+                // Writers have caused most merges.
+                seen_added_at: Some(Instant::now()),
+                ..Steps::new(shared)
+            },
             reported_bytes: 0,
             unreported_time: Duration::ZERO,
-            seen_added_bytes: pace.added_at_start,
-            seen_added_at: now,
         }
     }
 
     /// Counts the work for one key. Call it for each key. It may sleep at the end of a step.
     pub(super) fn pass(&mut self, key: &[u8], work: u64) {
-        self.step_work += work;
-        if self.step_work < STEP_WORK {
+        let Some(step_time) = self.steps.add(work) else {
             return;
-        }
+        };
         let done_bytes = self.range.bytes_before(key);
-        let step_time = self.step_begun.elapsed().min(LONGEST_STEP);
         self.unreported_time += step_time;
         if self.unreported_time >= REPORT_EVERY && done_bytes > self.reported_bytes {
             self.report_speed(done_bytes);
         }
-        self.watch_writers();
-        if self.should_rest(done_bytes) {
-            let rest = (step_time * REST_PER_STEP).min(LONGEST_REST);
-            std::thread::sleep(rest);
-            *self.pace.rests.lock() += rest / self.ranges;
-        }
-        self.step_begun = Instant::now();
-        self.step_work = 0;
+        let has_reported = self.reported_bytes > 0;
+        let done_share = done_bytes as f64 / self.range.bytes() as f64;
+        let may_rest = || has_reported && self.pace.may_rest(self.shared, done_share);
+        let rest = self.steps.end(step_time, may_rest);
+        *self.pace.rests.lock() += rest / self.ranges;
     }
 
     /// Tells the debt what the range has read since its last report, and how long that took.
@@ -187,27 +223,5 @@ impl<'a, 'b> RangePacer<'a, 'b> {
         self.reported_bytes = done_bytes;
         self.unreported_time = Duration::ZERO;
         self.shared.writer.lock().debt.note_work(bytes, time);
-    }
-
-    /// Notes the time if writers have added something since the last step.
-    fn watch_writers(&mut self) {
-        let added_bytes = self.shared.added_bytes.load(Relaxed);
-        if added_bytes != self.seen_added_bytes {
-            self.seen_added_bytes = added_bytes;
-            self.seen_added_at = Instant::now();
-        }
-    }
-
-    fn should_rest(&self, done_bytes: u64) -> bool {
-        let has_reported = self.reported_bytes > 0;
-        if !has_reported {
-            return false;
-        }
-        let are_writers_idle = self.seen_added_at.elapsed() >= IDLE;
-        if are_writers_idle {
-            return false;
-        }
-        let done_share = done_bytes as f64 / self.range.bytes() as f64;
-        self.pace.may_rest(self.shared, done_share)
     }
 }

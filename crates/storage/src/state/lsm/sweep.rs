@@ -24,7 +24,8 @@
 //! Records without [users' data](crate::keys) don't count, or the node's own bookkeeping would make
 //! it rewrite idle tables.
 //!
-//! The steps run on the thread that merges, because a rewrite must be the only merge.
+//! The steps run on the thread that merges, because a rewrite must be the only merge. Beside
+//! writers they [rest](super::pacing) like a merge, unless the sweep is late.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -36,7 +37,8 @@ use bytes::Bytes;
 use super::drops::Keys;
 use super::error::Stop;
 use super::format::{Entry, Probe, Table};
-use super::pacing::MergePace;
+use super::newest::work_for;
+use super::pacing::{MergePace, Steps};
 use super::plan::{Kind, Merge};
 use super::version::{Tree, Version};
 use super::{Shared, directory, journal};
@@ -103,8 +105,11 @@ impl Shared {
     }
 
     pub(super) fn step_sweep(&self, sweep: Sweep) -> Result<SweepStep, StoreError> {
+        let allowance = if sweep.is_late { 0 } else { u64::MAX };
         let mut step = Step {
             shared: self,
+            pace: MergePace::new(self, allowance, Box::new(|| self.is_pressed())),
+            steps: Steps::new(self),
             sweep,
             bytes: 0,
         };
@@ -148,6 +153,9 @@ fn window(tree: &Tree, from: Bytes) -> Option<Keys> {
 /// One step of a sweep.
 struct Step<'a> {
     shared: &'a Shared,
+    pace: MergePace<'a>,
+    /// Paces its reads.
+    steps: Steps<'a>,
     sweep: Sweep,
     /// Its work so far.
     bytes: u64,
@@ -343,6 +351,10 @@ impl Step<'_> {
         }
         let entry = entry.map_err(unreadable)?;
         self.bytes += entry.bytes();
+        if let Some(time) = self.steps.add(work_for(&entry)) {
+            self.steps
+                .end(time, || self.pace.may_rest(self.shared, 1.0));
+        }
         Ok(entry)
     }
 
@@ -372,7 +384,7 @@ impl Step<'_> {
         }
         self.bytes += 2 * table.bytes;
         let merge = Merge::rewrite(run, at);
-        let merged = shared.write_merge(merge, u64::MAX, &MergePace::default())?;
+        let merged = shared.write_merge(merge, u64::MAX, &self.pace)?;
         let exact_ids = merged.exact_ids();
         shared.install_merge(merged)?;
         self.note_holes();
