@@ -65,6 +65,8 @@ pub(super) struct MergePace<'a> {
     look: Mutex<Option<Look<'a>>>,
     /// How long a range has rested, on average.
     rests: Mutex<Duration>,
+    /// A sweep may consist of many small rewrites, so each rests from its beginning.
+    is_sweep: bool,
 }
 
 impl<'a> MergePace<'a> {
@@ -77,6 +79,15 @@ impl<'a> MergePace<'a> {
                 is_awaited,
             })),
             rests: Mutex::default(),
+            is_sweep: false,
+        }
+    }
+
+    pub(super) fn of_sweep(shared: &'a Shared, is_late: bool) -> Self {
+        let allowance = if is_late { 0 } else { u64::MAX };
+        Self {
+            is_sweep: true,
+            ..Self::new(shared, allowance, Box::new(|| shared.is_pressed()))
         }
     }
 
@@ -188,8 +199,8 @@ impl<'a, 'b> RangePacer<'a, 'b> {
             range,
             ranges: ranges as u32,
             steps: Steps {
-                // Writers have caused most merges.
-                seen_added_at: Some(Instant::now()),
+                // Writers have caused most other merges.
+                seen_added_at: (!pace.is_sweep).then(Instant::now),
                 ..Steps::new(shared)
             },
             reported_bytes: 0,
@@ -207,9 +218,9 @@ impl<'a, 'b> RangePacer<'a, 'b> {
         if self.unreported_time >= REPORT_EVERY && done_bytes > self.reported_bytes {
             self.report_speed(done_bytes);
         }
-        let has_reported = self.reported_bytes > 0;
+        let is_long = self.reported_bytes > 0 || self.pace.is_sweep;
         let done_share = done_bytes as f64 / self.range.bytes() as f64;
-        let may_rest = || has_reported && self.pace.may_rest(self.shared, done_share);
+        let may_rest = || is_long && self.pace.may_rest(self.shared, done_share);
         let rest = self.steps.end(step_time, may_rest);
         *self.pace.rests.lock() += rest / self.ranges;
     }

@@ -105,10 +105,9 @@ impl Shared {
     }
 
     pub(super) fn step_sweep(&self, sweep: Sweep) -> Result<SweepStep, StoreError> {
-        let allowance = if sweep.is_late { 0 } else { u64::MAX };
         let mut step = Step {
             shared: self,
-            pace: MergePace::new(self, allowance, Box::new(|| self.is_pressed())),
+            pace: MergePace::of_sweep(self, sweep.is_late),
             steps: Steps::new(self),
             sweep,
             bytes: 0,
