@@ -38,6 +38,7 @@ def run(probes: Probes) -> None:
     probes.record("backup key create backup.keys")
     dev = Dev(probes.program, "dev", f"--backup-keys backup.keys --function ship={probes.program.refusing_url()}")
     probes.connection = f"--router {dev.router}"
+    probes.record("erase-deleted")
     plain_values(probes)
     items(probes, dev)
     transfers(probes, dev)
