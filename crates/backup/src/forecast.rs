@@ -57,10 +57,9 @@ pub async fn forecast(
         timeline: Timeline::read_all(folder).await?,
         retention,
     };
-    let since_millis = history.since().await?;
-    if since_millis >= before_millis {
+    let Some(since_millis) = history.since().await?.filter(|it| *it < before_millis) else {
         return Ok(None);
-    }
+    };
     let fate = match (history.obstacle(), retention.days) {
         (Some(error), _) => Fate::Stays(error.to_string()),
         (None, Some(days)) => history.trim(before_millis, days, copy_every_millis).await?,
@@ -95,8 +94,8 @@ impl History<'_> {
         self.retention.day_millis / MARGIN_PART
     }
 
-    /// The time back to which its files reach.
-    async fn since(&self) -> Result<u64, Error> {
+    /// The time back to which its files reach. `None` if it has no items, and will get none.
+    async fn since(&self) -> Result<Option<u64>, Error> {
         let copies = &self.timeline.copies;
         let mut changes = self.folder.changes_from(0).await?;
         let first_change = changes.next().await?;
@@ -110,15 +109,19 @@ impl History<'_> {
         for &copy in &copies.incomplete {
             dates.extend(self.folder.first_date(copy).await?);
         }
+        // An attempt to begin a history leaves such a folder if the table changes meanwhile.
+        if dates.is_empty() && copies.unreadable.is_empty() && self.retention.days.is_none() {
+            return Ok(None);
+        }
         let began = self.folder.id.number;
         let oldest = dates.into_iter().min().unwrap_or(began);
         let is_trimmed = first_change.is_some_and(|(name, _)| name.number > 1);
         // A copy whose manifest can't be read may be of any age.
-        Ok(if is_trimmed && copies.unreadable.is_empty() {
+        Ok(Some(if is_trimmed && copies.unreadable.is_empty() {
             began.clamp(oldest.saturating_sub(self.margin()), oldest)
         } else {
             began.min(oldest)
-        })
+        }))
     }
 
     /// A file that keeps a collection from its work.

@@ -75,6 +75,13 @@ async fn an_ended_history_goes_a_period_and_a_day_after_its_last_file() {
 }
 
 #[tokio::test]
+async fn a_history_without_items_counts_only_while_a_table_writes_it() {
+    let archive = Archive::new(None).await;
+    assert_eq!(archive.forecast(u64::MAX, 70, None).await, None);
+    assert!(archive.forecast(u64::MAX, 70, Some(1)).await.is_some());
+}
+
+#[tokio::test]
 async fn a_paused_history_and_a_damaged_copy_have_no_date() {
     let archive = Archive::counting().await;
     let paused = archive.fate(31, 50 * DAY, Some(1)).await;
