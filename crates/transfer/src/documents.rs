@@ -8,9 +8,9 @@ use templates::Origin;
 
 use crate::definition::Definition;
 use crate::error::Problem;
-use crate::input::Receiver;
 use crate::item::Item;
 use crate::json;
+use crate::receiver::Receiver;
 use crate::rows;
 use crate::scanner::{self, Scanner};
 use crate::shape::{self, Shape};

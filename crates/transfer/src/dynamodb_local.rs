@@ -26,7 +26,8 @@ use rusqlite::Connection;
 
 use self::items::Table;
 use crate::error::{Error, quoted};
-use crate::input::{Options, Place, Receiver};
+use crate::input::{Options, Place};
+use crate::receiver::Receiver;
 pub use crate::sqlite::is_database;
 use crate::sqlite::{self, Effort, explain};
 use crate::template::Application;

@@ -14,14 +14,53 @@ pub struct Error {
     /// Whether the input is checked as a whole before its first write, like a template or a file
     /// of DynamoDB Local.
     pub is_checked_first: bool,
+    /// `Some` if the user can answer it with a choice of [`Csv`](crate::Csv).
+    pub question: Option<Question>,
+}
+
+/// What a CSV leaves open.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Question {
+    /// The message without its end, which names the flags of `import`.
+    pub problem: String,
+    /// The choice that answers it.
+    pub topic: Topic,
+}
+
+/// One of the choices of [`Csv`](crate::Csv).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Topic {
+    /// The type of this column.
+    Type(String),
+    /// The decimal mark.
+    Decimal,
+    /// The encoding.
+    Encoding,
 }
 
 impl Error {
     pub(crate) fn new(place: impl Display, problem: impl Display) -> Self {
+        Self::without_place(format!("{place}: {problem}"))
+    }
+
+    pub(crate) fn without_place(message: String) -> Self {
         Self {
-            message: format!("{place}: {problem}"),
+            message,
             restart: None,
             is_checked_first: false,
+            question: None,
+        }
+    }
+
+    /// Makes it a question, and adds how the flags answer that.
+    pub(crate) fn asking(self, topic: Topic, flags: &str) -> Self {
+        Self {
+            message: format!("{}: {flags}", self.message),
+            question: Some(Question {
+                problem: self.message,
+                topic,
+            }),
+            ..self
         }
     }
 }

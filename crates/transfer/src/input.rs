@@ -10,19 +10,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use templates::{Function, Parameters, Template};
 
 use crate::definition::Definition;
-use crate::error::{Error, Problem, quoted};
+use crate::error::Error;
 use crate::find::{self, Source};
-use crate::item::{Doubt, Item};
+use crate::item::Item;
 use crate::pipes::{Pipes, STDIN};
+use crate::receiver::Receiver;
 use crate::rows::{Csv, Survey};
 use crate::schema::Schema;
-use crate::selection::Selection;
 use crate::template::{self, Application};
-use crate::text::{self, Bytes};
-use crate::{documents, dynamodb_local, rows};
-
-/// Further attributes that may be misread get no warning of their own.
-const MAX_DOUBTS: usize = 100;
+use crate::text::Bytes;
+use crate::{dynamodb_local, rows};
 
 /// What kind of text the files have.
 #[derive(Debug, Clone, Default)]
@@ -106,9 +103,8 @@ pub struct Input {
 
 fn in_template(error: &templates::Error) -> Error {
     Error {
-        message: error.to_string(),
-        restart: None,
         is_checked_first: true,
+        ..Error::without_place(error.to_string())
     }
 }
 
@@ -200,14 +196,10 @@ impl Input {
     /// Reads all files as CSV for a table with these keys. Call [`copy_pipes`](Self::copy_pipes)
     /// first. `skip` is [`Options::skip`].
     pub fn survey(&self, csv: &Csv, schema: &Schema, mut skip: u64) -> Result<Survey, Error> {
-        let mut survey = Survey::default();
+        let mut survey = Survey::new(rows::MAX_COLUMNS);
         for (path, _) in self.sources.iter().flat_map(|source| &source.files) {
-            let name = name_of(path);
-            let opened = self.pipes.open(path);
-            let bytes = opened.map_err(|it| Error::new(&name, format!("can't read it: {it}")))?;
-            let lines = survey.add(&name, Box::new(bytes), csv, schema, skip);
-            let lines =
-                lines.map_err(|it| Error::new(format!("{name}, line {}", it.line), it.text))?;
+            let (name, bytes) = self.open(path)?;
+            let lines = survey.add(&name, bytes, csv, schema, skip)?;
             skip = skip.saturating_sub(lines);
         }
         Ok(survey)
@@ -216,19 +208,9 @@ impl Input {
     /// Passes all definitions and items to the sink.
     pub fn read(&self, options: &Options, sink: &mut dyn Sink) -> Result<(), Error> {
         self.bytes_read.store(0, Ordering::Relaxed);
-        let mut to = Receiver {
-            sink,
-            selection: Selection::new(options.table.clone()),
-            parameters: &options.parameters,
-            skip: options.skip,
-            file: "".into(),
-            offset: 0,
-            name: None,
-            count: 0,
-            unfinished: BTreeMap::new(),
-            warned: Vec::new(),
-            doubted: Vec::new(),
-        };
+        let mut to = Receiver::new(sink, options.table.clone());
+        to.parameters = Some(&options.parameters);
+        to.skip = options.skip;
         let names = self.sources.iter().filter_map(|it| it.name.clone());
         to.selection.announce(names);
         let (templates, others) = self.find_templates(options)?;
@@ -236,13 +218,7 @@ impl Input {
         for source in others {
             self.read_source(source, options, &mut to)?;
         }
-        for (name, at) in to.unfinished {
-            if name.is_none_or(|it| to.selection.mentioned(&it).is_some()) {
-                let taken = to.sink.unfinished_scan(at.clone());
-                taken.map_err(|text| Error::new(at, text))?;
-            }
-        }
-        Ok(())
+        to.finish()
     }
 
     /// The functions of the templates, for each of their names.
@@ -283,11 +259,7 @@ impl Input {
         to.name.clone_from(&source.name);
         if let Some(name) = &source.name {
             let table = to.selection.table(Some(name));
-            let table = table.map_err(|message| Error {
-                message,
-                restart: None,
-                is_checked_first: false,
-            })?;
+            let table = table.map_err(Error::without_place)?;
             let Some(table) = table else { return Ok(()) };
             if let Some((file, definition)) = &source.definition {
                 to.file = file.to_string_lossy().into();
@@ -319,7 +291,7 @@ impl Input {
                 });
             }
         }
-        if source.is_whole_scan && to.unfinished.contains_key(&to.name) {
+        if source.is_whole_scan && to.lacks_next_page() {
             let text =
                 "the page after this one is missing. To do without, import the folder `data`";
             return Err(Error::new(&to.file, text));
@@ -328,25 +300,17 @@ impl Input {
     }
 
     fn read_file(&self, path: &Path, format: &Format, to: &mut Receiver<'_>) -> Result<(), Error> {
-        to.file = name_of(path);
-        let opened = self.pipes.open(path);
-        let bytes: Bytes<'_> =
-            Box::new(opened.map_err(|it| Error::new(&to.file, format!("can't read it: {it}")))?);
-        to.count = 0;
-        let bytes = Box::new(Counted(bytes, &self.bytes_read));
-        let lines = match format {
-            Format::Json => text::decode(bytes)
-                .map_err(|error| Problem::unreadable(1, &error))
-                .and_then(|text| documents::read(text, to)),
-            Format::Csv(csv) => rows::read(bytes, csv, to),
-        };
-        let lines = lines.map_err(|problem| Error {
-            restart: problem.spoils_file.then_some(to.offset),
-            is_checked_first: problem.is_checked_first,
-            ..Error::new(to.place(problem.line), problem.text)
-        })?;
-        to.offset += lines;
-        Ok(())
+        let (name, bytes) = self.open(path)?;
+        to.read_file(name, Box::new(Counted(bytes, &self.bytes_read)), format)
+    }
+
+    /// A file's name in messages, and its bytes.
+    fn open(&self, path: &Path) -> Result<(Arc<str>, Bytes<'_>), Error> {
+        let name = name_of(path);
+        match self.pipes.open(path) {
+            Ok(file) => Ok((name, Box::new(file))),
+            Err(error) => Err(Error::new(name, format!("can't read it: {error}"))),
+        }
     }
 }
 
@@ -371,128 +335,5 @@ impl Read for Counted<'_> {
         let count = self.0.read(buffer)?;
         self.1.fetch_add(count as u64, Ordering::Relaxed);
         Ok(count)
-    }
-}
-
-/// Takes what the reader of a file finds, and passes on what is selected and not skipped.
-pub(crate) struct Receiver<'a> {
-    pub(crate) sink: &'a mut dyn Sink,
-    pub(crate) parameters: &'a Parameters,
-    pub(crate) selection: Selection,
-    skip: u64,
-    file: Arc<str>,
-    /// The number of lines in the files before this one.
-    offset: u64,
-    /// The name that the input gives to the table of the next items.
-    pub(crate) name: Option<String>,
-    /// The number of items in this file so far.
-    pub(crate) count: u64,
-    /// For each name, the latest page of a scan, if it has a continuation key.
-    unfinished: BTreeMap<Option<String>, Place>,
-    warned: Vec<&'static str>,
-    /// The doubts that have had their warning.
-    doubted: Vec<Doubt>,
-}
-
-impl Receiver<'_> {
-    pub(crate) fn place(&self, line: u64) -> Place {
-        Place {
-            file: Arc::clone(&self.file),
-            line,
-            offset: self.offset + line - 1,
-            label: None,
-        }
-    }
-
-    /// How many first lines of this file are left out.
-    pub(crate) fn skipped(&self) -> u64 {
-        self.skip.saturating_sub(self.offset)
-    }
-
-    pub(crate) fn skips(&self, line: u64) -> bool {
-        self.offset + line <= self.skip
-    }
-
-    /// The table for the next items. `None` if they are not selected.
-    pub(crate) fn table(&mut self, line: u64) -> Result<Option<String>, Problem> {
-        let table = self.selection.table(self.name.as_deref());
-        table.map_err(|text| Problem::at(line, text))
-    }
-
-    pub(crate) fn schema(&mut self, line: u64) -> Result<Option<Schema>, Problem> {
-        let schema = self.table(line)?.map(|table| self.sink.schema(&table));
-        schema.transpose().map_err(|text| Problem::at(line, text))
-    }
-
-    pub(crate) fn define(&mut self, line: u64, definition: Definition) -> Result<(), Problem> {
-        if let Some(name) = definition.name() {
-            self.name = Some(name.to_owned());
-        }
-        let Some(table) = self.table(line)? else {
-            return Ok(());
-        };
-        let defined = self.sink.define(&table, definition, self.place(line));
-        defined.map_err(|text| Problem::at(line, text))
-    }
-
-    /// Notes the page of a scan that began in this line.
-    pub(crate) fn end_page(&mut self, line: u64, has_next_page: bool) {
-        if has_next_page {
-            self.unfinished.insert(self.name.clone(), self.place(line));
-        } else {
-            self.unfinished.remove(&self.name);
-        }
-    }
-
-    /// Warns only about the first line with this problem.
-    pub(crate) fn warn_once(&mut self, line: u64, problem: &'static str) {
-        if !self.warned.contains(&problem) {
-            self.warned.push(problem);
-            self.sink.warn(format!("{}: {problem}", self.place(line)));
-        }
-    }
-
-    /// Takes valid JSON.
-    pub(crate) fn item(&mut self, line: u64, json: &str) -> Result<(), Problem> {
-        self.item_with(line, json, Item::parse)
-    }
-
-    pub(crate) fn item_with(
-        &mut self,
-        line: u64,
-        json: &str,
-        parse: fn(&str) -> Result<Item, String>,
-    ) -> Result<(), Problem> {
-        self.count += 1;
-        if self.skips(line) {
-            return Ok(());
-        }
-        let Some(table) = self.table(line)? else {
-            return Ok(());
-        };
-        let mut item = parse(json).map_err(|text| Problem::at(line, text))?;
-        for doubt in std::mem::take(&mut item.doubts) {
-            self.warn_of(line, doubt);
-        }
-        let taken = self.sink.item(&table, item, self.place(line));
-        taken.map_err(|text| Problem::at(line, text))
-    }
-
-    /// Warns only about the first line with this doubt.
-    fn warn_of(&mut self, line: u64, doubt: Doubt) {
-        if self.doubted.contains(&doubt) {
-            return;
-        }
-        if self.doubted.len() == MAX_DOUBTS {
-            return self.warn_once(line, "further attributes may be misread in the same way");
-        }
-        self.sink.warn(format!(
-            "{}: attribute {} has an object that looks like {}, but is imported as a map. To store \
-             what it stands for, write the whole item in DynamoDB's JSON",
-            self.place(line),
-            quoted(&doubt.attribute.escape_debug().to_string()),
-            doubt.meaning
-        ));
-        self.doubted.push(doubt);
     }
 }

@@ -37,7 +37,6 @@ pub(crate) struct Doubt {
 /// Which values of the input have a type.
 #[derive(Clone, Copy, PartialEq)]
 enum Types {
-    None,
     /// Only those with a tag of the console, like `{"$SS": ["a"]}`.
     Tagged,
     All,
@@ -47,7 +46,7 @@ enum Types {
 
 impl Item {
     /// Reads valid JSON. A key attribute without a type is no object. So an item has types if all
-    /// its attributes are objects.
+    /// its attributes are objects. Otherwise its sets and binary values may have tags.
     pub fn parse(text: &str) -> Result<Self, String> {
         Self::read(text, Types::All)
     }
@@ -63,8 +62,18 @@ impl Item {
     }
 
     fn read(text: &str, types: Types) -> Result<Self, String> {
-        let has_types = json::members(text).all(|(_, value)| value.starts_with('{'));
-        Self::read_as(text, if has_types { types } else { Types::None })
+        match tagged(text) {
+            Some((Kind::M, inner)) if tagged(inner).is_some() => {
+                Self::read_as(inner, Types::Tagged)
+            }
+            _ if Self::has_types(text) => Self::read_as(text, types),
+            _ => Self::read_as(text, Types::Tagged),
+        }
+    }
+
+    /// Whether [`parse`](Self::parse) expects a type for each value of this JSON.
+    pub fn has_types(text: &str) -> bool {
+        json::members(text).all(|(_, value)| value.starts_with('{') && tagged(value).is_none())
     }
 
     fn read_as(text: &str, types: Types) -> Result<Self, String> {
@@ -77,19 +86,10 @@ impl Item {
         Ok(item)
     }
 
-    /// Gives types to a valid JSON value.
+    /// Gives types to a valid JSON value, in which sets and binary values may have tags.
     pub(crate) fn with_types(value: &str) -> Result<String, String> {
-        Self::typed_value(value, Types::None)
-    }
-
-    /// The same for the console's plain JSON, in which sets and binary values have tags.
-    pub(crate) fn with_types_of_tags(value: &str) -> Result<String, String> {
-        Self::typed_value(value, Types::Tagged)
-    }
-
-    fn typed_value(value: &str, types: Types) -> Result<String, String> {
         let mut item = Self::default();
-        item.value(value, types, 1)?;
+        item.value(value, Types::Tagged, 1)?;
         Ok(item.json)
     }
 
@@ -138,7 +138,7 @@ impl Item {
         if depth > MAX_DEPTH {
             return Err(format!("a value has more than {MAX_DEPTH} levels"));
         }
-        let has_types = !matches!(types, Types::None | Types::Tagged);
+        let has_types = types != Types::Tagged;
         let (kind, content) = if has_types {
             typed(text)
                 .or_else(|| sdk::attribute_value(text))
@@ -146,10 +146,8 @@ impl Item {
                     let text = quoted(text);
                     format!("{text} is no value with one type, like {{\"S\":\"ada\"}}")
                 })?
-        } else if types == Types::Tagged {
-            tagged(text).unwrap_or_else(|| untyped(text))
         } else {
-            untyped(text)
+            tagged(text).unwrap_or_else(|| untyped(text))
         };
         self.json.extend(["{\"", kind.name(), "\":"]);
         match (kind, content.as_bytes()) {
@@ -183,7 +181,7 @@ impl Item {
                     self.doubts.push(Doubt { attribute, meaning });
                 }
                 let is_plain = types == Types::OutsideMaps && is_plain_map(content);
-                self.map(content, if is_plain { Types::None } else { types }, depth)?;
+                self.map(content, if is_plain { Types::Tagged } else { types }, depth)?;
             }
             _ => return Err(format!("{} is no {}", quoted(content), kind.name())),
         }
@@ -231,6 +229,8 @@ pub(crate) fn typed(text: &str) -> Option<(Kind, &str)> {
 
 /// The same for a value like `{"$B": "aGk="}`. `$M` holds a map that looks like such a value.
 fn tagged(text: &str) -> Option<(Kind, &str)> {
+    // Most values end here, before a search for the end of their first member.
+    text.strip_prefix('{')?.trim_start().strip_prefix("\"$")?;
     let mut members = json::members(text);
     let (name, content) = members.next()?;
     let kind = Kind::from_name(json::bare(name)?.strip_prefix('$')?)?;

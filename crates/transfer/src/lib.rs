@@ -4,6 +4,8 @@
 //! [`Input::read`] then passes their definitions and items to a [`Sink`], in their order. It holds
 //! one item at a time, whatever the size of a file. Files that are templates come first, all together.
 //!
+//! An [`Upload`] is one file that the console has sent. It gives only the items of one table.
+//!
 //! The routers use the same parts for `ExportTableToPointInTime` and `ImportTable`: [`PartWriter`],
 //! the manifests in [`s3`], and [`Lines`] for files that arrive in pieces.
 
@@ -22,6 +24,7 @@ mod json;
 mod lines;
 mod part;
 mod pipes;
+mod receiver;
 mod rows;
 pub mod s3;
 mod scanner;
@@ -35,17 +38,19 @@ mod template;
 #[cfg(test)]
 mod tests;
 mod text;
+mod upload;
 
 pub use definition::Definition;
 pub use encoding_rs::Encoding;
-pub use error::Error;
+pub use error::{Error, Question, Topic};
 pub use input::{Format, Input, Options, Place, Sink};
 pub use item::Item;
 pub use items::Kind;
 pub use lines::{Lines, Pause, Piece, Record};
 pub use part::PartWriter;
-pub use rows::{Choices, Csv, Decimal, Survey};
+pub use rows::{Choices, Csv, Decimal, Proposal, Survey};
 pub use schema::Schema;
 pub use system_files::is_system_file;
 pub use template::{Application, Trigger};
 pub use templates::{Function, Parameters, Role, Secrets};
+pub use upload::Upload;

@@ -4,8 +4,10 @@
 
 mod download;
 mod guess;
+mod heading;
 mod layout;
 mod number;
+mod questions;
 mod survey;
 mod watch;
 
@@ -15,26 +17,26 @@ use csv::{ByteRecord, Reader, ReaderBuilder};
 use encoding_rs::Encoding;
 use items::Kind;
 
+use self::heading::{TypedHeading, with_type};
 use self::layout::{Layout, delimiter};
 pub use self::number::Decimal;
-pub use self::survey::{Choices, Survey};
+pub use self::survey::{Choices, Proposal, Survey};
 use self::watch::{Rows, Start};
 use crate::error::{Problem, quoted};
-use crate::input::Receiver;
 use crate::item::{self, Item};
+use crate::receiver::Receiver;
 use crate::schema::Schema;
 use crate::text::{self, Bytes};
 use crate::{json, shape};
 
 /// The longest row. Each of its cells needs 8 bytes more.
 const MAX_ROW_BYTES: usize = 4 << 20;
-const MAX_COLUMNS: usize = 65_536;
+pub(crate) const MAX_COLUMNS: usize = 65_536;
 /// How much of the file is searched for the delimiter and the header.
 const HEADER_BYTES: u64 = 64 << 10;
 const MISQUOTED: &str = "text follows a closing quote: quote the whole cell, and double its quotes";
 const PADDED: &str = "a blank follows each delimiter, and stays in the strings";
-const NO_UTF_8: &str = "the text is not UTF-8: add --encoding with the file's encoding, such as \
-                        windows-1252. It holds for all files, so import those in UTF-8 separately";
+const NO_UTF_8: &str = "the text is not UTF-8";
 /// The words of spreadsheets in English, German, French and Spanish.
 const TRUE: [&str; 4] = ["true", "wahr", "vrai", "verdadero"];
 const FALSE: [&str; 4] = ["false", "falsch", "faux", "falso"];
@@ -59,8 +61,19 @@ struct Column {
     /// The type that the user, the heading or the table has named.
     named: Option<Kind>,
     has_typed_heading: bool,
+    /// Whether its heading says that it has several types.
+    is_mixed: bool,
     kind: Kind,
     mark: Decimal,
+}
+
+/// Whether a file looks as the console's Download writes it.
+#[derive(Clone, Copy, PartialEq)]
+enum Form {
+    Foreign,
+    Download,
+    /// Its headings have types. In a column of text, only NULL and a missing value have no quotes.
+    TypedDownload,
 }
 
 /// A file, at one of its rows.
@@ -71,8 +84,7 @@ struct File<'a> {
     has_quoted_headings: bool,
     /// Whether a blank follows each delimiter of the header. It then belongs to the delimiter.
     is_padded: bool,
-    /// Whether it has the form that the console's Download gives it.
-    is_download: bool,
+    form: Form,
     row: ByteRecord,
     start: Start,
 }
@@ -103,7 +115,7 @@ impl<'a> File<'a> {
             columns: Vec::new(),
             has_quoted_headings: false,
             is_padded: false,
-            is_download: false,
+            form: Form::Foreign,
             row: ByteRecord::new(),
             start: Start::default(),
         };
@@ -114,18 +126,31 @@ impl<'a> File<'a> {
             file.has_quoted_headings = (0..file.row.len()).all(|it| file.start.is_quoted(it));
             let has_blank = |it| file.row[it].starts_with(b" ") && !file.start.is_quoted(it);
             file.is_padded = (1..file.row.len()).all(has_blank);
-            let has_type = |it| str::from_utf8(it).is_ok_and(|it| is_typed_heading(it, schema));
-            file.is_download = file.has_quoted_headings
-                && !file.row.iter().all(has_type)
+            let all_types_are = |is_ours| {
+                let cells = file.row.iter().map(|it| str::from_utf8(it).ok());
+                let mut headings = cells.map(|it| typed_heading(it?, schema));
+                headings.all(|it| it.is_some_and(|it| it.is_ours == is_ours))
+            };
+            let is_download = file.has_quoted_headings
+                && !all_types_are(false)
                 && raw.starts_with(texts::BOM)
                 && file.layout.delimiter == b','
                 && start.windows(3).any(|it| it == b"\"\r\n");
-            if file.is_download {
+            if is_download {
+                file.form = if all_types_are(true) {
+                    Form::TypedDownload
+                } else {
+                    Form::Download
+                };
                 download::remove_apostrophes(&mut file.row);
             }
-            file.columns = columns(&file.row, csv, schema).map_err(|it| Problem::at(line, it))?;
+            file.columns = columns(&file, csv, schema).map_err(|it| Problem::at(line, it))?;
         }
         Ok(file)
+    }
+
+    fn is_download(&self) -> bool {
+        self.form != Form::Foreign
     }
 
     /// Goes to the next row that has any text, and returns its line.
@@ -137,7 +162,7 @@ impl<'a> File<'a> {
             if !result.map_err(|error| Problem::unreadable(line, &error))? {
                 return Ok(None);
             }
-            if self.is_download {
+            if self.is_download() {
                 download::remove_apostrophes(&mut self.row);
             }
             if !self.row.as_slice().trim_ascii().is_empty() {
@@ -161,7 +186,7 @@ impl<'a> File<'a> {
         let is_name = |(cell, Column { name, .. }): (&[u8], &Column)| {
             let cell = str::from_utf8(cell).unwrap_or_default();
             let cell = cell.trim_matches(['\u{feff}', '"', ' ']);
-            cell == name || with_type(cell).is_some_and(|it| it.0 == name)
+            cell == name || with_type(cell).is_some_and(|it| it.name == name)
         };
         if columns.len() > 1 && row.iter().zip(columns).all(is_name) {
             return Err("the row repeats the names of the columns: remove it".to_owned());
@@ -175,9 +200,40 @@ impl<'a> File<'a> {
                     return Err("a blank stands before an opening quote: remove it".to_owned());
                 }
             }
+            if columns[position].name.is_empty() && !cell.trim().is_empty() {
+                return Err(format!(
+                    "{} is in column {}, which has no heading: name or remove that column",
+                    shown(cell),
+                    position + 1
+                ));
+            }
             cells.push(cell);
         }
         Ok(cells)
+    }
+
+    /// A cell of the present row in DynamoDB's JSON. `None` if the item lacks this attribute.
+    fn value(
+        &self,
+        position: usize,
+        cell: &str,
+        column: &Column,
+    ) -> Result<Option<String>, String> {
+        let mut kind = column.kind;
+        let cell = if kind == Kind::S { cell } else { cell.trim() };
+        let mut is_absent = cell.is_empty() || column.name.is_empty();
+        if self.form == Form::TypedDownload && matches!(kind, Kind::S | Kind::B) {
+            if self.start.is_quoted(position) {
+                is_absent = false;
+            } else if cell == "null" {
+                kind = Kind::Null;
+            }
+        }
+        if is_absent {
+            return Ok(None);
+        }
+        let number = (kind == Kind::N).then(|| column.mark.read(cell)).flatten();
+        value_of(number.as_deref().unwrap_or(cell), kind, self.is_download()).map(Some)
     }
 
     /// The number of lines so far.
@@ -233,27 +289,30 @@ pub(crate) fn is_likely(file: &str, start: &[u8]) -> bool {
     has_headings && reader.byte_records().next().is_none_or(|it| it.is_ok())
 }
 
-fn columns(header: &ByteRecord, csv: &Csv, schema: &Schema) -> Result<Vec<Column>, String> {
+/// The columns that the file's present row names.
+fn columns(file: &File<'_>, csv: &Csv, schema: &Schema) -> Result<Vec<Column>, String> {
+    let header = &file.row;
     let types = &csv.types[..];
     if header.len() > MAX_COLUMNS {
         return Err("there are more than 65,536 columns".to_owned());
     }
     let (mut columns, mut names) = (Vec::new(), BTreeSet::new());
-    let cells = header
-        .iter()
-        .map(|cell| str::from_utf8(cell).map(str::trim));
-    let cells: Vec<_> = cells.collect::<Result<_, _>>().map_err(|_| NO_UTF_8)?;
+    let cells = header.iter().map(str::from_utf8);
+    let mut cells: Vec<_> = cells.collect::<Result<_, _>>().map_err(|_| NO_UTF_8)?;
+    if file.form != Form::TypedDownload {
+        cells = cells.into_iter().map(str::trim).collect();
+    }
     // A single name like `volume (L)` is only a name.
     let mut headings = cells.iter().filter(|cell| !cell.is_empty());
-    let untyped = headings.find(|cell| !is_typed_heading(cell, schema));
+    let untyped = headings.find(|cell| typed_heading(cell, schema).is_none());
     for cell in &cells {
         let declared = with_type(cell).filter(|_| untyped.is_none());
-        let name = declared.map_or(*cell, |it| it.0);
+        let name = declared.map_or(*cell, |it| it.name);
         if !names.insert(name) && !name.is_empty() {
             return Err(format!("two columns are named {}", quoted(name)));
         }
         let given = types.iter().find(|it| it.0 == name).map(|it| it.1);
-        let given = given.or(declared.map(|it| it.1));
+        let given = given.or(declared.and_then(|it| it.kind));
         let known = given.or_else(|| schema.type_of(name));
         let known = known.or(csv.is_all_text.then_some(Kind::S));
         let chosen = csv.choices.kinds.get(name).copied();
@@ -261,6 +320,7 @@ fn columns(header: &ByteRecord, csv: &Csv, schema: &Schema) -> Result<Vec<Column
             name: name.to_owned(),
             named: known,
             has_typed_heading: declared.is_some(),
+            is_mixed: declared.is_some_and(|it| it.kind.is_none()),
             kind: known.or(chosen).unwrap_or(Kind::S),
             mark: csv.choices.marks.get(name).copied().unwrap_or_default(),
         });
@@ -269,7 +329,7 @@ fn columns(header: &ByteRecord, csv: &Csv, schema: &Schema) -> Result<Vec<Column
         if let Some((name, _)) = needed.iter().find(|it| !names.contains(it.0.as_str())) {
             let mut declared = cells.iter().filter_map(|cell| with_type(cell));
             if let Some(cell) = untyped
-                && declared.any(|it| it.0 == name.as_str())
+                && declared.any(|it| it.name == name.as_str())
             {
                 let cell = quoted(cell);
                 return Err(format!(
@@ -292,15 +352,9 @@ fn columns(header: &ByteRecord, csv: &Csv, schema: &Schema) -> Result<Vec<Column
     Ok(columns)
 }
 
-/// Whether a heading ends with a type. That may also be a part of a key's name.
-fn is_typed_heading(cell: &str, schema: &Schema) -> bool {
-    with_type(cell).is_some() && schema.keys.iter().all(|(name, _)| name != cell)
-}
-
-/// The name and the type in `price (N)`, as AWS's older console names a column.
-fn with_type(cell: &str) -> Option<(&str, Kind)> {
-    let (name, kind) = cell.strip_suffix(')')?.rsplit_once(" (")?;
-    Some((name, Kind::from_name(kind)?))
+/// `None` also if what looks like a type is a part of a key's name.
+fn typed_heading<'a>(cell: &'a str, schema: &Schema) -> Option<TypedHeading<'a>> {
+    with_type(cell).filter(|_| schema.keys.iter().all(|(name, _)| name != cell))
 }
 
 /// Whether a blank follows each delimiter, and one of them begins a string. Before a quoted cell
@@ -315,18 +369,10 @@ fn is_padded(row: &ByteRecord, columns: &[Column], has_padded_headings: bool) ->
 fn item_of(cells: &[&str], file: &File<'_>) -> Result<String, String> {
     let mut item = String::with_capacity(2 * file.row.as_slice().len());
     item.push('{');
-    for (
-        &cell,
-        Column {
-            name, kind, mark, ..
-        },
-    ) in cells.iter().zip(&file.columns)
-    {
-        let cell = if *kind == Kind::S { cell } else { cell.trim() };
-        if !cell.is_empty() {
-            let number = (*kind == Kind::N).then(|| mark.read(cell)).flatten();
-            let value = value_of(number.as_deref().unwrap_or(cell), *kind, file.is_download);
-            let value = value.map_err(|text| format!("column {}: {text}", quoted(name)))?;
+    for (position, (cell, column)) in cells.iter().zip(&file.columns).enumerate() {
+        let name = &column.name;
+        let value = file.value(position, cell, column);
+        if let Some(value) = value.map_err(|text| format!("column {}: {text}", quoted(name)))? {
             let comma = if item.len() > 1 { "," } else { "" };
             item.extend([comma, &json::quote(name), ":", &value]);
         }
@@ -349,7 +395,7 @@ fn shown(text: &str) -> String {
 fn value_of(cell: &str, kind: Kind, is_download: bool) -> Result<String, String> {
     let is = |word: &str| cell.eq_ignore_ascii_case(word);
     let is_json = |bracket| cell.starts_with(bracket) && json::check(cell).is_ok();
-    let has_tags = is_download && download::has_object(cell);
+    let is_plain = is_download && download::has_object(cell);
     // `null` is also a string, and valid base64.
     let may_be_null = !matches!(kind, Kind::S | Kind::B);
     let kind = if may_be_null && is("null") {
@@ -361,16 +407,14 @@ fn value_of(cell: &str, kind: Kind, is_download: bool) -> Result<String, String>
         Kind::S | Kind::N | Kind::B => json::quote(cell),
         Kind::Bool if let Some(value) = boolean(cell) => value.to_string(),
         Kind::Null if is("null") || is("true") => "true".to_owned(),
-        Kind::L if has_tags && is_json('[') => return Item::with_types_of_tags(cell),
-        Kind::M if has_tags && is_json('{') => return Item::with_types_of_tags(cell),
         Kind::L if is_json('[') => {
-            if !json::elements(cell).all(|it| item::typed(it).is_some()) {
+            if is_plain || !json::elements(cell).all(|it| item::typed(it).is_some()) {
                 return Item::with_types(cell);
             }
             cell.to_owned()
         }
         Kind::M if is_json('{') => {
-            if !shape::has_types(cell) {
+            if is_plain || !shape::has_types(cell) {
                 return Item::with_types(cell);
             }
             cell.to_owned()

@@ -23,6 +23,14 @@ pub struct Schema {
     types: Vec<(String, Kind)>,
     local_keys: Vec<IndexKey>,
     global_keys: Vec<IndexKey>,
+    vectors: Vec<Vector>,
+}
+
+/// The attribute of a vector index. An item need not have it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Vector {
+    attribute: String,
+    dimensions: usize,
 }
 
 /// The partition key or the sort key of an index. An item need not have its attributes.
@@ -47,7 +55,22 @@ impl Schema {
             keys: keys.cloned().collect(),
             types,
             local_keys: index_keys(&table["LocalSecondaryIndexes"]),
-            global_keys: index_keys(&table["GlobalSecondaryIndexes"]),
+            global_keys: index_keys(&table["GlobalSecondaryIndexes"])
+                .into_iter()
+                .chain(list(&table["VectorIndexes"]).map(search_key))
+                .collect(),
+            vectors: list(&table["VectorIndexes"]).filter_map(vector).collect(),
+        }
+    }
+
+    /// The same table before it gets its global and vector indexes. They skip the items that are
+    /// already there and don't fit.
+    #[must_use]
+    pub fn before_global_indexes(self) -> Self {
+        Self {
+            global_keys: Vec::new(),
+            vectors: Vec::new(),
+            ..self
         }
     }
 
@@ -97,10 +120,11 @@ impl Schema {
         self.check_index_keys(item, &self.local_keys)
     }
 
-    /// Checks that the local and the global indexes let a client write the item.
-    pub(crate) fn check_indexes(&self, item: &Item) -> Result<(), String> {
+    /// Checks that all indexes let a client write the item.
+    pub fn check_indexes(&self, item: &Item) -> Result<(), String> {
         self.check_index_keys(item, &self.local_keys)?;
-        self.check_index_keys(item, &self.global_keys)
+        self.check_index_keys(item, &self.global_keys)?;
+        self.vectors.iter().try_for_each(|it| it.check(item))
     }
 
     fn check_index_keys(&self, item: &Item, keys: &[IndexKey]) -> Result<(), String> {
@@ -133,6 +157,49 @@ fn index_keys(indexes: &Value) -> Vec<IndexKey> {
     keys
 }
 
+/// The attributes by which a vector index can filter.
+fn search_key(index: &Value) -> IndexKey {
+    let names = list(&index["SearchSchema"]).filter_map(|it| it["AttributeName"].as_str());
+    IndexKey {
+        attributes: names.map(str::to_owned).collect(),
+        most_bytes: MAX_ITEM_BYTES,
+    }
+}
+
+fn vector(index: &Value) -> Option<Vector> {
+    Some(Vector {
+        attribute: index["VectorAttribute"]["AttributeName"]
+            .as_str()?
+            .to_owned(),
+        dimensions: index["Dimensions"].as_u64()?.try_into().ok()?,
+    })
+}
+
+impl Vector {
+    fn check(&self, item: &Item) -> Result<(), String> {
+        let Some((kind, content)) = attribute(item, &self.attribute) else {
+            return Ok(());
+        };
+        let is_number = |it| item::typed(it).is_some_and(|(kind, _)| kind == Kind::N);
+        let elements = || json::elements(content);
+        if kind == Kind::L && elements().count() == self.dimensions && elements().all(is_number) {
+            return Ok(());
+        }
+        Err(format!(
+            "a vector index needs a list of {} numbers in the attribute {}",
+            self.dimensions,
+            quoted(&self.attribute)
+        ))
+    }
+}
+
+/// The type and the content of an attribute. Of two with one name, the last one counts.
+fn attribute<'a>(item: &'a Item, name: &str) -> Option<(Kind, &'a str)> {
+    let values = json::members(&item.json)
+        .filter(|(other, _)| json::string(other).is_some_and(|other| other == name));
+    values.last().and_then(|(_, value)| item::typed(value))
+}
+
 fn problem(attribute: &str, text: &str) -> String {
     format!("the key attribute {} {text}", quoted(attribute))
 }
@@ -144,10 +211,7 @@ fn key_attribute<'a>(
     kind: Kind,
     limit: usize,
 ) -> Result<Option<(Cow<'a, str>, usize)>, String> {
-    // Of two attributes with one name, the last one counts.
-    let values = json::members(&item.json)
-        .filter(|(other, _)| json::string(other).is_some_and(|other| other == name));
-    let Some((found, content)) = values.last().and_then(|(_, value)| item::typed(value)) else {
+    let Some((found, content)) = attribute(item, name) else {
         return Ok(None);
     };
     if found != kind {

@@ -321,7 +321,12 @@ fn tables_of_batch(text: &str) -> Option<Vec<String>> {
             return None;
         }
         if let Some(first) = json::elements(requests).next() {
-            json::member(first, "PutRequest").or_else(|| json::member(first, "DeleteRequest"))?;
+            let request = json::member(first, "PutRequest");
+            let request = request.or_else(|| json::member(first, "DeleteRequest"))?;
+            // In the items of a scan, an attribute may have such a name.
+            if item::typed(request).is_some() {
+                return None;
+            }
             has_requests = true;
         }
         tables.push(json::string(name)?.into_owned());

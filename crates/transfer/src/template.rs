@@ -9,7 +9,8 @@ use templates::{ConstructNames, MAX_BYTES, Origin, Secrets, Template};
 
 use crate::definition::Definition;
 use crate::error::{Error, Problem};
-use crate::input::{Place, Receiver};
+use crate::input::Place;
+use crate::receiver::Receiver;
 use crate::scanner::{NO_UTF_8, Scanner, newlines};
 use crate::shape::{self, Shape};
 use crate::{assembly, text};
@@ -202,7 +203,14 @@ impl Receiver<'_> {
             offset,
             label: None,
         };
-        let found = templates::read(all, self.parameters)?;
+        let Some(parameters) = self.parameters else {
+            return Err(templates::Error {
+                at: first.at.clone(),
+                text: "this is a template, which may read other files: use `minidynamo import`"
+                    .to_owned(),
+            });
+        };
+        let found = templates::read(all, parameters)?;
         let error = |at: &templates::Place, text: String| found.secrets.hide_in(at, &text);
         self.selection
             .announce(found.tables.iter().map(|it| it.name.clone()));

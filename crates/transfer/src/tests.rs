@@ -10,6 +10,7 @@ use super::*;
 
 mod columns;
 mod misreading;
+mod uploads;
 
 const ADA: &str = r#"{"id":{"S":"ada"},"n":{"N":"1.00000000000000000000001"}}"#;
 const BOB: &str = r#"{"id":{"S":"b😀"}}"#;

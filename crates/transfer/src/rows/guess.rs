@@ -83,6 +83,8 @@ pub(super) enum Doubt<'a> {
     Contradiction(&'a Example, Kind),
     /// The table's items have several types.
     MixedSample(&'a Example),
+    /// Its heading says that the column has several types.
+    MixedColumn(&'a Example),
     /// Its quotes may mean text.
     Quoted(&'a Example),
     /// A download writes this type and a string in the same way.
@@ -93,6 +95,22 @@ pub(super) enum Doubt<'a> {
     Unclear(&'a Example),
     /// Another cell or the user has chosen this mark.
     OtherMark(&'a Example, Decimal),
+}
+
+impl<'a> Doubt<'a> {
+    pub(super) fn cell(&self) -> &'a Example {
+        match *self {
+            Self::Misfit(cell, _)
+            | Self::Contradiction(cell, _)
+            | Self::MixedSample(cell)
+            | Self::MixedColumn(cell)
+            | Self::Quoted(cell)
+            | Self::Downloaded(cell, _)
+            | Self::Exact(cell)
+            | Self::Unclear(cell)
+            | Self::OtherMark(cell, _) => cell,
+        }
+    }
 }
 
 /// What the quotes around a number mean, in a file whose headings have them too.
@@ -212,6 +230,11 @@ impl Tally {
     /// Whether it has neither a value nor `null`.
     pub(super) fn is_empty(&self) -> bool {
         self.first.is_none() && !self.has_null
+    }
+
+    /// Its first value, unless that is `null`.
+    pub(super) fn first(&self) -> Option<&Example> {
+        self.first.as_ref()
     }
 
     /// The cell that has made text of a column with numbers.

@@ -2,7 +2,7 @@
 
 use csv::{ByteRecord, ReaderBuilder};
 
-use super::with_type;
+use super::heading::with_type;
 use crate::schema::Schema;
 
 /// Of those that fit equally well, the first one wins.
@@ -71,7 +71,7 @@ fn filled(row: &ByteRecord) -> usize {
 fn names(row: &ByteRecord, key: &str) -> bool {
     let cells = row.iter().filter_map(|cell| str::from_utf8(cell).ok());
     let mut cells = cells.map(str::trim);
-    cells.any(|cell| cell == key || with_type(cell).is_some_and(|it| it.0 == key))
+    cells.any(|cell| cell == key || with_type(cell).is_some_and(|it| it.name == key))
 }
 
 /// The most frequent delimiter outside of quotes in the first line.

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::guess::{Cell, Doubt, QuotedNumbers, Quotes, Tally, is_missing};
 use super::number::Decimal;
-use super::{Csv, File, MAX_COLUMNS, shown};
+use super::{Csv, File, questions, shown};
 use crate::error::{Error, Problem};
 use crate::schema::Schema;
 use crate::text::Bytes;
@@ -32,14 +32,27 @@ const TOTALS: [&str; 7] = [
 pub struct Choices {
     pub(super) kinds: BTreeMap<String, Kind>,
     pub(super) marks: BTreeMap<String, Decimal>,
-    /// What was chosen without the user's word, in lines for the user.
+    /// What is left out, in lines for the user.
     pub remarks: Vec<String>,
+    /// A line with the types and marks that the user has not named.
+    pub summary: Option<String>,
+}
+
+/// A column, for a dialog that shows and changes its type.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Proposal {
+    /// Its attribute.
+    pub name: String,
+    /// `None` if the user must name it.
+    pub kind: Option<Kind>,
+    /// Whether the table's items have a say in it.
+    pub needs_sample: bool,
 }
 
 /// What the files have.
-#[derive(Default)]
 pub struct Survey {
     columns: BTreeMap<String, Surveyed>,
+    most_columns: usize,
     /// Spreadsheets write semicolons where the comma is the decimal mark.
     has_semicolons: bool,
     remarks: Vec<String>,
@@ -49,10 +62,40 @@ pub struct Survey {
 struct Surveyed {
     /// The type that the user, a heading or a key names.
     named: Option<Kind>,
+    /// Whether a heading says that it has several types.
+    is_mixed: bool,
+    /// How many other columns came before it.
+    position: usize,
     tally: Tally,
+    /// The types of its attribute in some of the table's items. NULL goes with any type.
+    sampled: Vec<Kind>,
+}
+
+impl Surveyed {
+    fn needs_sample(&self) -> bool {
+        self.named.is_none() && !self.tally.is_empty()
+    }
+
+    /// `None` if it has neither a named type nor a value.
+    fn kind(&self) -> Result<Option<Kind>, Doubt<'_>> {
+        match self.tally.first() {
+            _ if !self.needs_sample() => Ok(self.named),
+            Some(cell) if self.is_mixed => Err(Doubt::MixedColumn(cell)),
+            _ => self.tally.kind(&self.sampled).map(Some),
+        }
+    }
 }
 
 impl Survey {
+    pub(crate) fn new(most_columns: usize) -> Self {
+        Self {
+            columns: BTreeMap::new(),
+            most_columns,
+            has_semicolons: false,
+            remarks: Vec::new(),
+        }
+    }
+
     /// Reads a file, and returns the number of its lines. The first `skipped` lines count too, so
     /// that an import that continues has the same types. But they may be broken.
     pub(crate) fn add(
@@ -62,11 +105,20 @@ impl Survey {
         csv: &Csv,
         schema: &Schema,
         skipped: u64,
+    ) -> Result<u64, Error> {
+        let lines = File::open(bytes, csv, schema).and_then(|it| self.add_file(name, it, skipped));
+        lines.map_err(|problem| questions::of_row(name, &problem))
+    }
+
+    fn add_file(
+        &mut self,
+        name: &Arc<str>,
+        mut file: File<'_>,
+        skipped: u64,
     ) -> Result<u64, Problem> {
-        let mut file = File::open(bytes, csv, schema)?;
         self.add_header(name, &file)?;
         let mut totals = None;
-        let mut quoted = if file.is_download {
+        let mut quoted = if file.is_download() {
             QuotedNumbers::Unclear
         } else {
             QuotedNumbers::Numbers
@@ -97,15 +149,22 @@ impl Survey {
 
     fn add_header(&mut self, name: &str, file: &File<'_>) -> Result<(), Problem> {
         let line = file.start.line;
-        for column in &file.columns {
-            let surveyed = self.columns.entry(column.name.clone()).or_default();
+        for column in file.columns.iter().filter(|it| !it.name.is_empty()) {
+            let position = self.columns.len();
+            let surveyed = self.columns.entry(column.name.clone());
+            let surveyed = surveyed.or_insert_with(|| Surveyed {
+                position,
+                ..Surveyed::default()
+            });
             if surveyed.named != Some(Kind::N) {
                 surveyed.named = column.named.or(surveyed.named);
             }
-        }
-        if self.columns.len() > MAX_COLUMNS {
-            let text = "the files have more than 65,536 different columns: import them one by one";
-            return Err(Problem::at(line, text));
+            surveyed.is_mixed |= column.is_mixed;
+            if self.columns.len() > self.most_columns {
+                let most = self.most_columns;
+                let text = format!("there are more than {most} different columns");
+                return Err(Problem::at(line, text));
+            }
         }
         if file.layout.title_rows > 0 {
             self.remarks.push(format!(
@@ -128,8 +187,8 @@ impl Survey {
                     file: name,
                     line: file.start.line,
                     quotes: quotes(file, position, text),
-                    is_download: file.is_download,
-                    has_usual_point: file.is_download
+                    is_download: file.is_download(),
+                    has_usual_point: file.is_download()
                         || column.has_typed_heading && file.layout.delimiter == b',',
                 };
                 surveyed.tally.add(&cell);
@@ -139,21 +198,42 @@ impl Survey {
 
     /// Whether the table's items have a say in the type of any column.
     pub fn needs_sample(&self) -> bool {
-        let is_open = |it: &Surveyed| it.named.is_none() && !it.tally.is_empty();
-        self.columns.values().any(is_open)
+        self.columns.values().any(Surveyed::needs_sample)
     }
 
-    /// Decides all columns. `sample` has some of the table's items, in DynamoDB's JSON.
-    pub fn choose(self, csv: &Csv, sample: &[Value]) -> Result<Choices, Error> {
+    /// Notes the types in some of the table's items, which are in DynamoDB's JSON.
+    pub fn add_sample(&mut self, items: &[Value]) {
+        for (name, value) in items.iter().filter_map(Value::as_object).flatten() {
+            if let Some(column) = self.columns.get_mut(name)
+                && let Some(kind) = value.as_object().and_then(|it| it.keys().next())
+                && let Some(kind) = Kind::from_name(kind)
+                && kind != Kind::Null
+                && !column.sampled.contains(&kind)
+            {
+                column.sampled.push(kind);
+            }
+        }
+    }
+
+    /// The types that [`choose`](Self::choose) gives the columns, in the order of the files.
+    pub fn proposals(&self) -> Vec<Proposal> {
+        let mut columns: Vec<_> = self.columns.iter().collect();
+        columns.sort_by_key(|(_, column)| column.position);
+        let proposal = |(name, column): (&String, &Surveyed)| Proposal {
+            name: name.clone(),
+            kind: column.kind().ok().map(|it| it.unwrap_or(Kind::S)),
+            needs_sample: column.needs_sample(),
+        };
+        columns.into_iter().map(proposal).collect()
+    }
+
+    /// Decides all columns.
+    pub fn choose(self, csv: &Csv) -> Result<Choices, Error> {
         let mut choices = Choices::default();
-        for (name, Surveyed { named, tally }) in &self.columns {
-            let kind = match named {
-                Some(kind) => Ok(*kind),
-                None if tally.is_empty() => continue,
-                None => tally.kind(&kinds_in(sample, name)),
-            };
-            let kind = kind.map_err(|doubt| refusal(name, &doubt))?;
-            choices.kinds.insert(name.clone(), kind);
+        for (name, column) in &self.columns {
+            let kind = column.kind();
+            let kind = kind.map_err(|doubt| questions::of_column(name, &doubt))?;
+            choices.kinds.extend(kind.map(|it| (name.clone(), it)));
         }
         let is_number = |name: &String| choices.kinds.get(name) == Some(&Kind::N);
         let numbers: Vec<_> = self.columns.iter().filter(|it| is_number(it.0)).collect();
@@ -163,12 +243,11 @@ impl Survey {
         for (name, Surveyed { tally, .. }) in numbers {
             let usual = tally.usual_mark().filter(|_| marks.is_empty());
             let mark = tally.mark(csv.decimal, common.or(usual));
-            let mark = mark.map_err(|doubt| refusal(name, &doubt))?;
+            let mark = mark.map_err(|doubt| questions::of_column(name, &doubt))?;
             choices.marks.insert(name.clone(), mark);
         }
-        let summary = self.summary(&choices);
+        choices.summary = self.summary(&choices);
         choices.remarks = self.remarks;
-        choices.remarks.extend(summary);
         Ok(choices)
     }
 
@@ -183,7 +262,7 @@ impl Survey {
     fn summary(&self, choices: &Choices) -> Option<String> {
         let mut parts = Vec::new();
         for (name, kind) in &choices.kinds {
-            let Surveyed { named, tally } = &self.columns[name];
+            let Surveyed { named, tally, .. } = &self.columns[name];
             let has_comma = choices.marks.get(name) == Some(&Decimal::Comma);
             let note = match tally.code() {
                 _ if has_comma => " (decimal comma)".to_owned(),
@@ -209,7 +288,7 @@ fn has_totals(file: &File<'_>, cells: &[&str]) -> bool {
             .or(Decimal::Comma.read(cell))
             .is_some()
     };
-    !file.is_download
+    !file.is_download()
         && TOTALS.iter().any(|it| label.eq_ignore_ascii_case(it))
         && filled.clone().all(|(cell, _)| is_number(cell))
         && filled.any(|(_, column)| column.named.is_none())
@@ -229,7 +308,7 @@ fn quoted_numbers(mut quoted: QuotedNumbers, file: &File<'_>, cells: &[&str]) ->
 }
 
 fn quotes(file: &File<'_>, position: usize, text: &str) -> Quotes {
-    let needs_them = text.as_bytes().contains(&file.layout.delimiter) && !file.is_download;
+    let needs_them = text.as_bytes().contains(&file.layout.delimiter) && !file.is_download();
     if !file.has_quoted_headings || needs_them {
         Quotes::SayNothing
     } else if file.start.is_quoted(position) {
@@ -237,100 +316,4 @@ fn quotes(file: &File<'_>, position: usize, text: &str) -> Quotes {
     } else {
         Quotes::Absent
     }
-}
-
-/// The types of an attribute in these items. NULL goes with any type.
-fn kinds_in(sample: &[Value], attribute: &str) -> Vec<Kind> {
-    let values = sample.iter().filter_map(|it| it[attribute].as_object());
-    let mut kinds = Vec::new();
-    for kind in values.filter_map(|it| Kind::from_name(it.keys().next()?)) {
-        if kind != Kind::Null && !kinds.contains(&kind) {
-            kinds.push(kind);
-        }
-    }
-    kinds
-}
-
-fn refusal(column: &str, doubt: &Doubt<'_>) -> Error {
-    let (as_text, as_number) = (naming(column, Kind::S), naming(column, Kind::N));
-    let or_text = format!("correct or empty the cell, or {as_text} for text");
-    let (cell, problem) = match *doubt {
-        Doubt::Misfit(cell, Kind::N) => (
-            cell,
-            format!("is no plain number, unlike what the column seems to hold: {or_text}"),
-        ),
-        Doubt::Misfit(cell, kind) => (
-            cell,
-            format!("is no {}, unlike other cells: {or_text}", kind.name()),
-        ),
-        Doubt::Contradiction(cell, kind) => {
-            let kind = kind.name();
-            (
-                cell,
-                format!("does not fit the type {kind}, which the table's items have: {or_text}"),
-            )
-        }
-        Doubt::MixedSample(cell) => {
-            let problem = "has no clear type, because the table's items have several";
-            (
-                cell,
-                format!("{problem}: {as_text} for text, or name another type"),
-            )
-        }
-        Doubt::Quoted(cell) => {
-            let problem = "is in quotes, which may mean text";
-            (
-                cell,
-                format!("{problem}: {as_text} for text, or {as_number} for numbers"),
-            )
-        }
-        Doubt::Downloaded(cell, kind) => {
-            let problem = "has no clear type, because a download puts all but numbers in quotes";
-            let as_kind = naming(column, kind);
-            let or_set = if kind == Kind::L {
-                " (or SS, NS or BS for a set)"
-            } else {
-                ""
-            };
-            (
-                cell,
-                format!("{problem}: {as_kind}{or_set}, or {as_text} for text"),
-            )
-        }
-        Doubt::Exact(cell) => {
-            let problem = "has a download's decimal point, but the column has decimal commas";
-            (
-                cell,
-                format!("{problem}: import this file alone, without --decimal"),
-            )
-        }
-        Doubt::Unclear(cell) => {
-            let problem = "may have a fraction or thousands";
-            let flags =
-                "add --decimal point if 1.5 is one and a half, or --decimal comma if 1,5 is";
-            (cell, format!("{problem}: {flags}"))
-        }
-        Doubt::OtherMark(cell, mark) => {
-            let mark = mark.name();
-            (
-                cell,
-                format!("is no number with a decimal {mark}: {or_text}"),
-            )
-        }
-    };
-    Error::new(
-        format!("{}, line {}", cell.file, cell.line),
-        format!("{} in column {} {problem}", cell.shown, shown(column)),
-    )
-}
-
-/// How the user gives a column this type. The flag is as a shell takes it.
-fn naming(column: &str, kind: Kind) -> String {
-    let kind = kind.name();
-    if column.contains(|it: char| it == ',' || it.is_control()) {
-        return format!("give each heading a type, and this one ({kind})");
-    }
-    let separator = if column.starts_with('-') { '=' } else { ' ' };
-    let word = format!("{column}:{kind}");
-    format!("add --types{separator}{}", texts::shell_word(&word))
 }

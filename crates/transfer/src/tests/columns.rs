@@ -14,7 +14,10 @@ fn import(files: &[&[u8]], mut csv: Csv, sample: &[Value]) -> String {
     let mut log = Log::default();
     let survey = input.survey(&csv, &log.schema("t").unwrap(), 0);
     let result = survey
-        .and_then(|it| it.choose(&csv, sample))
+        .and_then(|mut survey| {
+            survey.add_sample(sample);
+            survey.choose(&csv)
+        })
         .and_then(|choices| {
             csv.choices = choices;
             let format = Format::Csv(csv);
@@ -140,6 +143,13 @@ fn the_form_of_a_file_tells_its_header_its_decimal_mark_and_its_text() {
         ("\"id\",\"c\"\n7,\"10115\"", "c:{S:10115}"),
         ("\"id\",\"c\",\"d\"\n\"a\",\"5\",NULL", "is in quotes"),
         ("id,c\n7,1\n8,2,3", "line 3: the row has 3 cells"),
+        (
+            "id,,c\n7, ,1\n8,x,2",
+            "line 3: `x` is in column 2, which has no heading",
+        ),
+        ("id,,c\n7, ,1", "t {id:{S:7},c:{N:1}}"),
+        ("id (string);c (number)\na;1.299", "may have a fraction"),
+        ("id (string);c (string set)\na;[1]", "c:{SS:[1]}"),
         ("id,it's $1\na,1\nb,x", r#"--types "it's "'$1:S'"#),
         ("id,\"c,d\"\na,1\nb,x", "give each heading a type"),
         // AWS's console quotes all cells.
@@ -211,6 +221,31 @@ fn a_download_gives_its_values_back_or_is_refused() {
         &import(&[&column(&["'+4930"])], Csv::default(), &[]),
         "c:{S:'+4930}",
     );
+}
+
+#[test]
+fn a_download_with_types_gives_its_values_back() {
+    for (heading, cell, expected) in [
+        ("c (string)", r#""true""#, "c:{S:true}"),
+        ("c (string)", r#""null""#, "c:{S:null}"),
+        ("c (string)", "null", "c:{NULL:true}"),
+        ("c (string)", r#""""#, "c:{S:}"),
+        ("c (string)", "", "t {id:{S:a}}"),
+        ("c (string)", r#""'=1""#, "c:{S:=1}"),
+        (" c (L) (number)", "1.299", ", c (L):{N:1.299}"),
+        ("c (binary)", r#""'+w==""#, "c:{B:+w==}"),
+        ("c (boolean)", r#""false""#, "c:{BOOL:false}"),
+        ("c (number set)", r#""[1, 2]""#, "c:{NS:[1,2]}"),
+        ("c (list)", r#""[{""N"": ""1""}]""#, "c:{L:[{M:{N:{S:1}}}]}"),
+        ("c (mixed)", "5", "the downloaded items had several"),
+    ] {
+        let file = format!("\u{feff}\"id (string)\",\"{heading}\"\r\n\"a\",{cell}\r\n");
+        let sample = [json!({"c": {"M": {}}})];
+        check(
+            &import(&[file.as_bytes()], Csv::default(), &sample),
+            expected,
+        );
+    }
 }
 
 #[test]

@@ -90,3 +90,63 @@ fn only_a_file_that_looks_like_csv_gets_that_advice() {
         assert!(found.ends_with(ending), "{text}: {found}");
     }
 }
+
+#[test]
+fn plain_json_has_tags_for_sets_and_binary_values() {
+    for (text, expected) in [
+        (
+            r#"{"id":"a","v":[{ "$NS": [1.5]},{"$B":"aGk="}]}"#,
+            r#"{"id":{"S":"a"},"v":{"L":[{"NS":["1.5"]},{"B":"aGk="}]}}"#,
+        ),
+        (r#"{"id":{"$B":"aGk="}}"#, r#"{"id":{"B":"aGk="}}"#),
+        (
+            r#"{"id":"a","v":{"$M":{"$SS":1}}}"#,
+            r#"{"id":{"S":"a"},"v":{"M":{"$SS":{"N":"1"}}}}"#,
+        ),
+        (r#"{"$M":{"$B":"a"}}"#, r#"{"$B":{"S":"a"}}"#),
+        (r#"{"$M":{"S":"a"}}"#, r#"{"$M":{"S":"a"}}"#),
+        (
+            r#"{"id":{"M":{"$B":{"S":"a"}}}}"#,
+            r#"{"id":{"M":{"$B":{"S":"a"}}}}"#,
+        ),
+    ] {
+        assert_eq!(Item::parse(text).unwrap().json, expected);
+    }
+}
+
+#[test]
+fn an_attribute_with_the_name_of_a_request_makes_no_batch_of_a_scan() {
+    let item = r#"{"id":{"S":"a"},"PutRequest":{"M":{"Item":{"S":"b"}}}}"#;
+    let (items, _) = read_all(&format!(r#"{{"Items":[{item}]}}"#));
+    assert_eq!(items, format!("t {item}"));
+}
+
+#[test]
+fn an_item_must_fit_the_indexes_that_exist() {
+    let schema = Schema::of(&json!({
+        "AttributeDefinitions": [
+            {"AttributeName": "shelf", "AttributeType": "S"},
+            {"AttributeName": "year", "AttributeType": "N"},
+        ],
+        "GlobalSecondaryIndexes": [{"KeySchema": [{"AttributeName": "shelf", "KeyType": "HASH"}]}],
+        "VectorIndexes": [{
+            "VectorAttribute": {"AttributeName": "taste"},
+            "Dimensions": 2,
+            "SearchSchema": [{"AttributeName": "year"}],
+        }],
+    }));
+    let fitting = Item::parse(r#"{"shelf":"a","taste":[1,2],"year":5}"#).unwrap();
+    assert_eq!(schema.check_indexes(&fitting), Ok(()));
+    for (text, expected) in [
+        (r#"{"shelf":1}"#, "`shelf` has the type N, not S"),
+        (r#"{"year":"x"}"#, "`year` has the type S, not N"),
+        (r#"{"taste":[1]}"#, "a list of 2 numbers"),
+        (r#"{"taste":[1,"2"]}"#, "a list of 2 numbers"),
+    ] {
+        let item = Item::parse(text).unwrap();
+        let problem = schema.check_indexes(&item).unwrap_err();
+        assert!(problem.contains(expected), "{problem}");
+        let earlier = schema.clone().before_global_indexes();
+        assert_eq!(earlier.check_indexes(&item), Ok(()));
+    }
+}
