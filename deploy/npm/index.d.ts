@@ -97,6 +97,10 @@ export interface Call {
   status: number | null;
   /** The exception's short name. */
   error: string | null;
+  /** The error's text. */
+  message: string | null;
+  /** Those of a cancelled transaction, one for each action. */
+  reasons: { code: string; message: string | null }[];
   /** The effect of a rule, of `rough` or of `throttle`. */
   fault: string | null;
   /** All that the server did to it, each with its line of the report. */
@@ -170,6 +174,8 @@ export interface Connection {
   begin(test: string | { test: string }): Promise<void>;
   /** What the server has done since `begin`, with the usual cures. */
   report(): Promise<string[]>;
+  /** The errors since `begin` that the server has not provoked, with their messages and reasons. */
+  errors(): Promise<string[]>;
   status(): Promise<Status>;
 }
 

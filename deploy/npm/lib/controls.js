@@ -117,6 +117,7 @@ function connection(endpoint, onlyDynamoDB, functions, pause = pauseOf(endpoint)
     resume: () => pause.end("resume"),
     paused: (block) => pause.during(block),
     report: async () => (await send("report", {})).lines,
+    errors: async () => (await send("report", {})).errors,
     status: () => send("status", {}),
   };
   // The environment may hold secrets, which a printed server must not show.

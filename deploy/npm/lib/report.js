@@ -1,4 +1,4 @@
-// Explains a failure under jest or vitest: what the server did to the test, and how to repeat it.
+// Explains a failure under jest or vitest: the test's errors, what the server did to it, and how to repeat it.
 //
 // A file runs in steps: a block's `beforeAll`, a test with its own hooks, or a block's `afterAll`. Each step has its
 // own `begin`, so a test gets the same choices whichever tests precede it. The server can't tell concurrent tests
@@ -68,12 +68,27 @@ class Report {
   /** @returns {Promise<string>} The text for a failure of the current step, or "" if the server has no part in it. */
   async explain() {
     const [step, { server }] = [this.#step, this.#file];
-    const answers = canConnect() && (await Promise.all([server.report(), server.status()]).catch(() => undefined));
+    const answers = canConnect() && (await Promise.all([server.report(), server.errors(), server.status()]).catch(() => undefined));
     if (!step || !answers) return "";
-    const [own, status] = answers;
+    const [own, errors, status] = answers;
+    const ofErrors = errors.length > 0 ? [`errors of ${this.#subject(step)}:`, ...errors].join("\n  ") : "";
+    return [this.#effects(step, own, status), ofErrors].filter(Boolean).join("\n");
+  }
+
+  /** @param {Step} step */
+  #subject(step) {
+    return this.#run.hasConcurrentTests ? "this file, which has concurrent tests" : `this ${step.kind}`;
+  }
+
+  /**
+   * @param {Step} step
+   * @param {string[]} own The lines of the step's report.
+   * @param {import("../index.js").Status} status
+   */
+  #effects(step, own, status) {
     const lines = [...this.#setUps.flatMap((it) => it.lines.map((line) => `in beforeAll, ${line}`)), ...own];
     const hasConcurrentTests = this.#run.hasConcurrentTests;
-    const subject = hasConcurrentTests ? "this file, which has concurrent tests" : `this ${step.kind}`;
+    const subject = this.#subject(step);
     const doubt = this.#run.resetsEachTest || hasConcurrentTests ? "" : `\n  ${SHARED_DATA}`;
     if (lines.length === 0) return status.rough === null ? "" : `rough ${status.rough} did nothing to ${subject}.${doubt}`;
     return [`what the server did to ${subject}:`, ...lines, ...this.#howToRepeat(step, status)].join("\n  ");

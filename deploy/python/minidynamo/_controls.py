@@ -64,6 +64,8 @@ class Call(TypedDict):
     index: str | None
     status: int | None
     error: str | None
+    message: str | None
+    reasons: list[dict[str, str | None]]
     fault: str | None
     effects: list[dict[str, str]]
     count: int | None
@@ -232,6 +234,10 @@ class Connection:
     def report(self) -> list[str]:
         """What the server has done since `begin`, with the usual cures."""
         return list(self._send("report")["lines"])
+
+    def errors(self) -> list[str]:
+        """The errors since `begin` that the server has not provoked, with their messages and reasons."""
+        return list(self._send("report")["errors"])
 
     def status(self) -> Status:
         """The flags, rules and holds that are active."""

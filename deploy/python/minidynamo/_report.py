@@ -1,4 +1,4 @@
-"""Explains a failure under pytest: what the server did to the test, and how to repeat it.
+"""Explains a failure under pytest: the test's errors, what the server did to it, and how to repeat it.
 
 Each test has its own `begin`, and so has each fixture of a wider scope. So a test gets the same choices whether or not
 it is the first to need such a fixture. Nothing here fails a test, not even one that stops its server or blocks sockets.
@@ -12,7 +12,7 @@ import shlex
 import sys
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager, suppress
-from typing import Any
+from typing import Any, NamedTuple
 
 import pytest
 
@@ -27,6 +27,15 @@ SHARED_DATA = "It may have changed what earlier tests wrote. Compare with MINIDY
 IGNORE_ERRORS = suppress(Exception, pytest.fail.Exception)
 
 
+class Answer(NamedTuple):
+    """What a server knows about the time since its last `begin`."""
+
+    server: Server
+    status: Status
+    effects: list[str]
+    errors: list[str]
+
+
 class ReportPlugin:
     def __init__(self) -> None:
         self._servers: list[Server] = []
@@ -37,7 +46,7 @@ class ReportPlugin:
         # What the servers did to the fixtures of wider scopes. A test may fail because of it.
         self._fixtures: dict[str, list[str]] = {}
         # pytest reports a failed teardown after the server's stop.
-        self._stopped: list[tuple[Server, Status, list[str]]] = []
+        self._stopped: list[Answer] = []
 
     @contextmanager
     def watching(self, server: Server) -> Iterator[None]:
@@ -66,7 +75,7 @@ class ReportPlugin:
         test, name = self._name, fixturedef.argname
         self._begin(f"fixture {name}")
         yield
-        self._fixtures[name] = [line for _, _, lines in _ask(self._servers) for line in lines]
+        self._fixtures[name] = [line for answer in _ask(self._servers) for line in answer.effects]
         request.addfinalizer(lambda: self._before_teardown(name))
         self._begin(test)
         self._is_busy = False
@@ -99,10 +108,16 @@ class ReportPlugin:
         answers = _ask(self._servers) + self._stopped
         if not answers:
             return ""
+        errors = [line for answer in answers for line in answer.errors]
+        of_errors = "\n  ".join(["errors of this test:", *errors]) if errors else ""
+        return "\n".join(filter(None, [self._effects(item, answers), of_errors]))
+
+    def _effects(self, item: pytest.Item, answers: list[Answer]) -> str:
         fixtures = getattr(item, "fixturenames", ())
         lines = [f"in the fixture {name}, {line}" for name in fixtures for line in self._fixtures.get(name, ())]
-        lines += [line for _, _, own in answers for line in own]
-        server, status, _ = answers[-1]
+        lines += [line for answer in answers for line in answer.effects]
+        server = answers[-1].server
+        status = answers[-1].status
         is_isolated = item.config.getini("minidynamo_reset") or "minidynamo_fresh" in fixtures
         if not lines:
             doubt = "" if is_isolated else f"\n{SHARED_DATA}"
@@ -117,11 +132,11 @@ class ReportPlugin:
         return "\n".join(lines)
 
 
-def _ask(servers: list[Server]) -> list[tuple[Server, Status, list[str]]]:
+def _ask(servers: list[Server]) -> list[Answer]:
     answers = []
     for server in servers:
         with IGNORE_ERRORS:
-            answers.append((server, server.status(), server.report()))
+            answers.append(Answer(server, server.status(), server.report(), server.errors()))
     return answers
 
 

@@ -9,6 +9,7 @@ import { address } from "../page.js";
 
 /**
  * @typedef {{operation: string, tables: string[], index: string | null, status: number | null, error: string | null,
+ *   message: string | null, reasons: {code: string, message: string | null}[],
  *   effects: {effect: string, text: string}[], count: number | null, scannedCount: number | null,
  *   readUnits: number | null, writeUnits: number | null, request: unknown}} Call
  * @typedef {Call & {position: number, text: string}} Entry The filter searches `text`.
@@ -22,12 +23,21 @@ const MOST_KEPT = 10_000;
 const KINDS = { All: () => true, Errors: (it) => it.status !== 200, "With effects": (it) => it.effects.length > 0 };
 
 /**
+ * The message of a call's error, and the reasons of a cancelled transaction.
+ * @param {Call} call
+ */
+function explanations({ message, reasons }) {
+  const ofActions = reasons.flatMap((it, position) => (it.code === "None" ? [] : `Action ${position + 1}: ${it.code}. ${it.message ?? ""}`));
+  return message ? [message, ...ofActions] : ofActions;
+}
+
+/**
  * @param {Call} it
  * @param {number} position
  * @returns {Entry}
  */
 function entryOf(it, position) {
-  const words = [it.operation, ...it.tables, it.index, it.status, it.error, ...it.effects.flatMap(Object.values), JSON.stringify(it.request)];
+  const words = [it.operation, ...it.tables, it.index, it.status, it.error, ...explanations(it), ...it.effects.flatMap(Object.values), JSON.stringify(it.request)];
   return { ...it, position, text: words.join(" ").toLowerCase() };
 }
 
@@ -54,7 +64,7 @@ function subject(request) {
 }
 
 /**
- * A line that opens to show the effects and the request.
+ * A line that opens to show the error, the effects and the request.
  * @param {Entry} entry
  */
 function callRow(entry) {
@@ -74,7 +84,8 @@ function callRow(entry) {
   const addRequest = () => {
     const [title, text] = typeof request === "string" ? ["The beginning of the request", request] : ["Request", pretty(request)];
     const figure = h("figure", { class: "place" }, h("figcaption", {}, title), h("pre", {}, text));
-    element.append(h("div", { class: "stack" }, effects.map((it) => h("p", { class: "notice first" }, it.text)), figure));
+    const errors = explanations(entry).map((text) => h("p", { class: "notice warning" }, text));
+    element.append(h("div", { class: "stack" }, errors, effects.map((it) => h("p", { class: "notice first" }, it.text)), figure));
   };
   element.addEventListener("toggle", addRequest, { once: true });
   return element;
@@ -94,11 +105,15 @@ export function callsView(page) {
   const isFiltered = () => kind !== "All" || filter.value.trim() !== "";
   const wanted = () => (isFiltered() ? MOST_KEPT : MOST_SHOWN);
 
-  function render() {
+  /** @param {boolean} keepsRows */
+  function render(keepsRows) {
     const words = filter.value.toLowerCase().split(/\s+/);
     const matches = entries.filter((it) => KINDS[kind](it) && words.every((word) => it.text.includes(word)));
     const shown = matches.slice(-MOST_SHOWN).reverse();
+    const inUse = [...rows].filter(([, row]) => row.matches("[open], :focus-within"));
     rows = new Map(shown.map((it) => [JSON.stringify(it), rows.get(JSON.stringify(it)) ?? callRow(it)]));
+    // A line that the user is reading stays at the end, however many calls follow.
+    if (keepsRows) for (const [content, row] of inUse) rows.set(content, row);
     arrange(list, [...rows.values()]);
     const all = entries.at(-1)?.position ?? 0;
     const scope = isFiltered() ? `${number(matches.length)} of ${all > entries.length ? "the last " : ""}${count(entries.length, "call")}` : count(all, "call");
@@ -114,7 +129,7 @@ export function callsView(page) {
 
   function changed() {
     history.replaceState(null, "", address(["calls"], { filter: filter.value, show: kind === "All" ? "" : kind }));
-    render();
+    render(false);
     if (asked !== wanted()) refresh();
   }
 
@@ -132,10 +147,10 @@ export function callsView(page) {
   const refresh = page.poll(errors, async () => {
     if (isPaused) return 1000;
     /** @type {{calls: Call[], dropped: number}} */
-    const { calls, dropped } = await call("controls/calls", { last: (asked = wanted()) });
+    const { calls, dropped } = await call("controls/calls", { last: (asked = wanted()) }).finally(() => notes.querySelector(".loading")?.remove());
     if (isPaused) return 1000;
     entries = calls.map((it, position) => entryOf(it, dropped + position + 1));
-    render();
+    render(true);
     return 1000 + calls.length / 2;
   });
 }

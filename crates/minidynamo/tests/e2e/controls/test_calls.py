@@ -22,7 +22,8 @@ def test_a_call_shows_its_request_its_result_and_its_units(server):
         "status": 200,
         "request": {},
         "effects": [],
-        **dict.fromkeys(["index", "error", "fault", "count", "scannedCount", "readUnits", "writeUnits"]),
+        "reasons": [],
+        **dict.fromkeys(["index", "error", "message", "fault", "count", "scannedCount", "readUnits", "writeUnits"]),
     }
     assert (put["operation"], put["tables"], put["writeUnits"]) == ("PutItem", ["users"], 3)
     assert (query["index"], query["count"], query["scannedCount"], query["readUnits"]) == ("by-dish", 0, 5, 0.5)
@@ -71,3 +72,27 @@ def test_a_function_has_the_variables_of_its_template(server):
     variables = {"ORDERS": "orders", "RECEIPTS": "Receipts", "MENU": "short"}
     assert server.control("environment", function="Kitchen") == {"variables": variables}
     assert "Cellar" in server.refusal(400, "environment", function="Cellar")
+
+
+def test_a_call_and_the_report_have_an_errors_message_and_reasons(server):
+    server.control("begin", test="errors")
+    update = {"TableName": "users", "Key": {"id": "ada"}, "ExpressionAttributeValues": {":s": "x"}}
+    for _ in range(2):
+        error_of(server.db.update_item, **update, UpdateExpression="SET status = :s")
+    check = {"TableName": "users", "Key": {"id": "eve"}, "ConditionExpression": "attribute_exists(id)"}
+    actions = [{"Put": {"TableName": "users", "Item": {"id": "bob"}}}, {"ConditionCheck": check}]
+    error_of(server.db.transact_write_items, TransactItems=actions)
+
+    invalid, _, cancelled = server.calls()
+    assert "reserved keyword: status" in invalid["message"]
+    assert cancelled["reasons"] == [
+        {"code": "None", "message": None},
+        {"code": "ConditionalCheckFailed", "message": "The conditional request failed"},
+    ]
+    report = server.control("report")
+    assert report["lines"] == []
+    first, second = report["errors"]
+    assert first == f"the UpdateItem of users failed with ValidationException: {invalid['message']} (1 more like this)"
+    assert second.endswith("[None, ConditionalCheckFailed]; action 2: The conditional request failed")
+    server.control("begin", test="another")
+    assert server.control("report")["errors"] == []

@@ -54,6 +54,7 @@ def test_node_explains_tests_and_hooks_and_ends_their_pauses(fail_twice, runner)
     assert output.count("Repeat it: ") >= 4 and not re.search("Repeat it: .*passes", output)
     assert "rough 7 did nothing to this test" in output and "in beforeAll, rough 7: the Scan" in output
     assert "did nothing to this file, which has concurrent tests" in output
+    assert re.search(r"errors of this test:\s+the Scan of absent failed with \w+: Requested resource", output)
     assert re.search(r"this beforeAll:\s+rule \d+: .*GetItem", output)
     assert re.search(r"this afterAll:\s+rule \d+: .*DeleteItem", output)
 
@@ -63,5 +64,6 @@ def test_pytest_explains_tests_and_fixtures_and_ends_their_pauses(fail_twice):
     assert "2 failed, 3 passed" in output and "3 errors" in output and "collected 1 item" in repeated
     assert "minidynamo: rough 7, effects: short-page" in output
     assert output.count("Repeat it: ") == 4 and output.count("rough 7 did nothing to this test") == 1
+    assert "errors of this test:\n  the GetItem of users failed with ValidationException: The provided key" in output
     assert output.count("in the fixture broken, rough 7: the Scan") == 2
     assert re.search(r"rule \d+: .*GetItem.*\nRepeat it: .*teardown", output)

@@ -57,7 +57,10 @@ describe("a broken set-up", () => {
 
 describe("a set-up with an effect", () => {
   beforeAll(async () => void (await count()));
-  test("fails after its hooks", () => expect.assertions(1));
+  test("fails after its hooks", async () => {
+    expect.assertions(1);
+    await db("Scan", { TableName: "absent" }).catch(() => {});
+  });
 });
 
 afterAll(failWithRule("DeleteItem"));

@@ -1,7 +1,10 @@
 """Tests that fail on purpose, for test_reports.py. They have no reset, and the effect `short-page`."""
 
+from contextlib import suppress
+
 import boto3
 import pytest
+from botocore.exceptions import ClientError
 
 
 def users(server):
@@ -24,6 +27,8 @@ def test_cut(filled, name):
 
 def test_raises_in_a_pause(minidynamo):
     minidynamo.pause()
+    with suppress(ClientError):
+        users(minidynamo).get_item(Key={"other": "a"})
     raise KeyError
 
 

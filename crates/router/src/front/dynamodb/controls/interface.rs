@@ -205,7 +205,7 @@ impl Controls {
             Control::Report => {
                 answer = members
                     .finish(name)
-                    .map(|()| json!({"lines": self.report()}))?;
+                    .map(|()| json!({"lines": self.report(), "errors": self.traffic.errors()}))?;
             }
             Control::Status => answer = members.finish(name).map(|()| self.status())?,
             Control::Expire => {

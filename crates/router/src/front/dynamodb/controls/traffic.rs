@@ -57,6 +57,8 @@ pub(crate) struct Traffic {
 struct Memory {
     test: Option<String>,
     report: Report,
+    /// The errors that the server has not provoked.
+    errors: Report,
     provoked_errors: u64,
     rules: Rules,
     rough: Option<Rough>,
@@ -72,6 +74,7 @@ impl Memory {
         Self {
             test: None,
             report: Report::default(),
+            errors: Report::default(),
             provoked_errors: 0,
             rules: Rules::default(),
             rough,
@@ -100,7 +103,9 @@ impl Closed<'_> {
         old.cleared.cancel();
         // The test may fail after a reset of its own.
         if old.test.is_some() {
-            (memory.test, memory.report) = (old.test, old.report);
+            memory.test = old.test;
+            memory.report = old.report;
+            memory.errors = old.errors;
         }
         let services = self.traffic.services.lock();
         for service in services.iter().filter_map(Weak::upgrade) {
@@ -140,7 +145,9 @@ impl Traffic {
         if let Some(rough) = &mut memory.rough {
             rough.begin(&test);
         }
-        (memory.test, memory.report) = (Some(test), Report::default());
+        memory.test = Some(test);
+        memory.report = Report::default();
+        memory.errors = Report::default();
     }
 
     pub(super) fn set_paused(&self, is_paused: bool) {
@@ -160,7 +167,11 @@ impl Traffic {
     }
 
     pub(super) fn report(&self) -> Vec<String> {
-        self.memory.lock().report.show()
+        self.memory.lock().report.show("effects")
+    }
+
+    pub(super) fn errors(&self) -> Vec<String> {
+        self.memory.lock().errors.show("errors")
     }
 
     /// The test that has begun, and the errors that were provoked since the last reset.

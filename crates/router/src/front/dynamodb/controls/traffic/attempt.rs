@@ -357,7 +357,9 @@ impl Attempt<'_> {
         let closes_connection = plan.loss == Some(true);
         if !closes_connection {
             call.status = Some(result.as_ref().map_or_else(Error::status, |_| 200));
-            call.error = result.as_ref().err().map(|it| it.exception.name());
+            if let Err(error) = &result {
+                call.set_error(error);
+            }
         }
         (call.operation, call.fault) = (self.operation.name(), plan.fault);
         call.request = Request::new(self.body);
@@ -374,6 +376,8 @@ impl Attempt<'_> {
         let provoked_error = self.provoked_error(&plan);
         if provoked_error.is_some() {
             memory.provoked_errors += 1;
+        } else if let Some(line) = Line::of_error(&call) {
+            memory.errors.add(line, None);
         }
         memory.calls.add(call);
         if let Some(buckets) = &mut memory.buckets {

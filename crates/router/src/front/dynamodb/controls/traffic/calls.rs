@@ -3,6 +3,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use ::dynamodb::error::CancellationReason;
+use ::dynamodb::{Error, Exception};
 use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
 
@@ -23,6 +25,10 @@ pub(super) struct Call {
     /// `None` if its connection was closed.
     pub(super) status: Option<u16>,
     pub(super) error: Option<&'static str>,
+    /// The error's text, as the client got it.
+    pub(super) message: Option<String>,
+    /// Those of a cancelled transaction, one for each action.
+    pub(super) reasons: Vec<Reason>,
     pub(super) fault: Option<&'static str>,
     pub(super) effects: Vec<Line>,
     pub(super) count: Option<u32>,
@@ -32,7 +38,25 @@ pub(super) struct Call {
     pub(super) request: Request,
 }
 
+#[derive(Debug, Serialize)]
+pub(super) struct Reason {
+    pub(super) code: &'static str,
+    pub(super) message: Option<String>,
+}
+
 impl Call {
+    pub(super) fn set_error(&mut self, error: &Error) {
+        self.error = Some(error.exception.name());
+        self.message = Some(error.message.clone()).filter(|it| !it.is_empty());
+        if let Exception::TransactionCanceled(reasons) = &error.exception {
+            let without_item = |it: &CancellationReason| Reason {
+                code: it.code,
+                message: it.message.clone(),
+            };
+            self.reasons = reasons.iter().map(without_item).collect();
+        }
+    }
+
     /// For example, "the Query of index by-dish of orders".
     pub(super) fn subject(&self) -> String {
         let (operation, tables) = (self.operation, self.tables.join(", "));

@@ -1,4 +1,4 @@
-//! Tells a test what the server did to it, and the usual cure. No I/O.
+//! Tells a test what the server did to it with the usual cure, and which errors it got. No I/O.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -9,12 +9,16 @@ use model::{Key, Table};
 use serde::Serialize;
 
 use super::super::members::quoted;
+use super::calls::Call;
 use super::plan::name;
 
 /// A report has the newest lines, because a test fails soon after the cause.
 pub(super) const MAX_LINES: usize = 20;
 /// For so many of a line's events, it notices when the client repeats them.
 const MAX_AWAITED: usize = 1024;
+
+/// A line has so many reasons of a cancelled transaction. Its message has the codes of all.
+const MAX_REASONS: usize = 10;
 
 /// Who has decided on an effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -161,6 +165,23 @@ impl Line {
         }
     }
 
+    /// `None` unless the call has failed.
+    pub(super) fn of_error(call: &Call) -> Option<Self> {
+        let error = call.error?;
+        let message = call.message.iter().map(|it| format!(": {it}"));
+        let reasons = call.reasons.iter().zip(1..).filter_map(|(reason, action)| {
+            Some(format!("; action {action}: {}", reason.message.as_ref()?))
+        });
+        let details: String = message.chain(reasons.take(MAX_REASONS)).collect();
+        let details = details.replace(char::is_control, " ");
+        let text = format!("{} failed with {error}{details}", quoted(&call.subject()));
+        Some(Self {
+            effect: error,
+            head: text.len(),
+            text,
+        })
+    }
+
     fn kind(&self) -> (&str, &str) {
         (self.effect, &self.text[..self.head])
     }
@@ -206,8 +227,9 @@ impl Report {
         }
     }
 
-    pub(super) fn show(&self) -> Vec<String> {
-        let dropped = (self.dropped > 0).then(|| format!("Earlier effects: {}.", self.dropped));
+    /// `what` names the lines: "effects" or "errors".
+    pub(super) fn show(&self, what: &str) -> Vec<String> {
+        let dropped = (self.dropped > 0).then(|| format!("Earlier {what}: {}.", self.dropped));
         let lines = self.lines.iter().map(|(Line { text, .. }, tally)| {
             let cured = if tally.repeated == tally.count {
                 " The client did so."

@@ -425,7 +425,7 @@ fn a_report_keeps_the_newest_line_of_each_kind() {
             None,
         );
     }
-    let lines = report.show();
+    let lines = report.show("effects");
     assert_eq!(
         (lines.len(), &*lines[0]),
         (MAX_LINES + 1, "Earlier effects: 2.")
