@@ -1,8 +1,8 @@
 // Runs PartiQL statements.
 
-import { Failure, describeTable, dynamodb, expiryAttribute, hasReason, listTables, may } from "../api.js";
+import { Failure, call, describeTable, expiryAttribute, hasReason, listTables, may } from "../api.js";
 import { button, card, empty, failed, field, h, input, show, textarea } from "../dom.js";
-import { count } from "../format.js";
+import { count, sentence } from "../format.js";
 import { itemGrid } from "../items/grid.js";
 import { keyNames } from "../items/requests.js";
 import { readOn } from "../items/search.js";
@@ -63,13 +63,42 @@ function wholeAttributes(projection) {
 }
 
 /**
+ * The words and signs of a statement, without its comments.
+ * @param {string} statement
+ */
+function tokensOf(statement) {
+  const all = statement.match(/--.*|\/\*[^]*?\*\/|'[^']*'|"[^"]*"|\w+|\S/g) ?? [];
+  return all.filter((token) => !/^(--|\/\*)/.test(token));
+}
+
+/**
+ * What a statement has done that has returned no items.
+ * @param {string} statement
+ */
+function outcomeOf(statement) {
+  const [verb, ...words] = tokensOf(statement).map((token) => token.toUpperCase());
+  if (verb === "INSERT") return "The item is inserted.";
+  if (verb === "UPDATE") return "The item is updated.";
+  if (verb !== "DELETE") return "No item matches.";
+  if (words.includes("RETURNING")) return "No item had this key.";
+  return "No item has this key now. With RETURNING ALL OLD *, a DELETE shows whether there was one.";
+}
+
+/**
+ * What to do about a mistake, in the words of `minidynamo sql`.
+ * @param {unknown} error
+ */
+function adviceFor(error) {
+  return error instanceof Failure && "advice" in error.details && h("p", { class: "notice first" }, sentence(error.details.advice));
+}
+
+/**
  * The table of a valid statement, with its keys and its expiry as far as they are known.
  * @param {string} statement
  * @returns {Promise<import("../items/grid.js").Origin>}
  */
 async function originOf(statement) {
-  const all = statement.match(/--.*|\/\*[^]*?\*\/|'[^']*'|"[^"]*"|\w+|\S/g) ?? [];
-  const tokens = all.filter((token) => !/^(--|\/\*)/.test(token));
+  const tokens = tokensOf(statement);
   const keyword = tokens.findIndex((token, position) => /^(from|update|into)$/i.test(token) && tokens[position - 1] !== ".");
   const [name, dot, index] = tokens.slice(keyword + 1).map((token) => token.replaceAll('"', ""));
   try {
@@ -93,7 +122,7 @@ async function originOf(statement) {
 async function showPage(results, request, { page, items, next }, turn) {
   /** @type {import("../items/search.js").Source} */
   const source = async (NextToken, Limit) => {
-    const answer = await dynamodb("ExecuteStatement", { ...request, NextToken, Limit });
+    const answer = await call("sql", { ...request, NextToken, Limit });
     return { items: answer.Items ?? [], read: 0, next: answer.NextToken };
   };
   const begun = performance.now();
@@ -109,7 +138,7 @@ async function showPage(results, request, { page, items, next }, turn) {
   const more = button("Next", () => turn({ page: page + 1, items: rest, next }), { disabled: !hasMore });
   const nothing = hasMore
     ? empty(`No match in ${time}`, "Choose Next to read on.")
-    : empty(`Done in ${time}`, `The statement returned no ${page > 1 ? "more " : ""}items.`);
+    : empty(`Done in ${time}`, page > 1 ? "The statement returned no more items." : outcomeOf(request.Statement));
   show(
     results,
     shown.length > 0
@@ -152,7 +181,7 @@ export function partiqlView(page) {
       const request = build();
       await showPage(results, request, position, (next) => execute(() => request, next));
     } catch (error) {
-      show(errors, failed(error), pointAt(error, editor, typed));
+      show(errors, failed(error), pointAt(error, editor, typed), adviceFor(error));
       show(results, empty("No result", hasReason(error, "INVALID_REQUEST") ? "Correct the statement, and run it again." : "See the error above."));
     } finally {
       isRunning = false;

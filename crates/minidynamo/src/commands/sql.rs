@@ -1,5 +1,6 @@
 //! `sql [STATEMENT] [--file PATH]`
 
+pub(crate) mod advice;
 mod cost;
 mod mistake;
 mod prompt;
@@ -10,7 +11,7 @@ use std::io::{self, BufRead, BufReader, IsTerminal as _, Read as _};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use dynamodb::partiql::advice;
+use dynamodb::partiql;
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
@@ -144,10 +145,7 @@ fn read_line(source: &mut impl BufRead, pending: usize) -> Result<String, Failur
 
 /// Follows all pages. The items before a failed page are printed.
 async fn execute(statement: &Statement, args: &Args, context: &Context) -> Result<(), Mistake> {
-    // The router would compare with a missing attribute, so `state <> "paid"` would always hold.
-    if let Some(advice) = advice::for_quotes(&statement.text) {
-        return Err(Failure::usage(advice).into());
-    }
+    advice::check(&statement.text)?;
     let mut request = json!({ "Statement": statement.text });
     if !args.parameters.is_empty() {
         request["Parameters"] = args.parameters.clone().into();
@@ -238,7 +236,7 @@ fn screen(args: &Args, context: &Context) -> Option<Screen> {
 
 /// The description of the table of a `SELECT`. `None` also if the key may not ask for it.
 async fn describe(statement: &Statement, context: &Context) -> Option<Value> {
-    let table = advice::table(&statement.text).filter(|_| statement.is_select())?;
+    let table = partiql::advice::table(&statement.text).filter(|_| statement.is_select())?;
     let client = context.client.with_timeout(DESCRIBE_TIMEOUT);
     let request = json!({ "TableName": table });
     let call = Call::new(&client, Operation::DescribeTable, &request);

@@ -3,9 +3,7 @@
 use std::io;
 use std::ops::Range;
 
-use client::{ErrorCause, Reason};
-use dynamodb::partiql::advice;
-
+use super::advice;
 use crate::failure::Failure;
 use crate::output::{self, fit};
 
@@ -33,18 +31,7 @@ impl Mistake {
         let place = detail("start")
             .zip(detail("end"))
             .map(|(start, end)| start..end);
-        let advice = match Reason::from_name(failure.reason) {
-            Some(Reason::TableNotFound) => advice::table(statement)
-                .map(|name| format!("table `{name}` was not found: see `minidynamo list-tables`")),
-            _ if failure.cause() == Some(ErrorCause::StatementWithoutKey) => {
-                Some("to change all items that match, use `minidynamo bulk`".to_owned())
-            }
-            Some(Reason::InvalidRequest) => place.as_ref().and_then(|place| {
-                advice::for_unquoted_name(statement, place.start)
-                    .or_else(|| advice::for_error(statement, place.start).map(str::to_owned))
-            }),
-            _ => None,
-        };
+        let advice = advice::for_failure(&failure, statement);
         Self {
             failure,
             place,
