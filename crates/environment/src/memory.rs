@@ -125,11 +125,21 @@ impl Held {
     /// reached.
     #[must_use]
     pub fn grow(&self, bytes: usize) -> bool {
-        let most = if bytes > SMALL_BYTES {
-            self.memory.limit_for_large()
+        if bytes > SMALL_BYTES {
+            self.grow_large(bytes)
         } else {
-            self.memory.limit
-        };
+            self.grow_up_to(bytes, self.memory.limit)
+        }
+    }
+
+    /// The same for a part of a large request, which must leave room for small ones.
+    #[must_use]
+    pub fn grow_large(&self, bytes: usize) -> bool {
+        self.grow_up_to(bytes, self.memory.limit_for_large())
+    }
+
+    /// `most` is the limit for all reservations together.
+    fn grow_up_to(&self, bytes: usize, most: usize) -> bool {
         // Adding before the check keeps two threads from both taking the last room.
         self.add(bytes);
         let used = self.memory.used.load(Ordering::Relaxed);

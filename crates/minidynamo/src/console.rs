@@ -13,6 +13,7 @@
 mod calls;
 mod files;
 mod history;
+mod upload;
 
 use std::sync::Arc;
 
@@ -31,6 +32,7 @@ use router::{InProcess, RequestMetrics, Sources};
 use serde_json::json;
 
 use self::history::History;
+use crate::failure::Failure;
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
                       img-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
@@ -72,6 +74,7 @@ pub(crate) fn routes(
         "controls": router.has_controls(),
         "in_memory": is_in_memory,
         "backup_store": router.has_backup_store(),
+        "upload_bytes": transfer::Upload::MAX_BYTES,
     })
     .to_string();
     files::routes()
@@ -124,6 +127,24 @@ impl IntoResponse for Refusal {
         let message = api::error::without_codes(&error.message, details);
         let body = json!({"error": {"reason": reason, "message": message, "details": details}});
         (status, document(body.to_string())).into_response()
+    }
+}
+
+impl From<Failure> for Refusal {
+    fn from(failure: Failure) -> Self {
+        let reason = Reason::from_name(failure.reason).unwrap_or(Reason::InvalidRequest);
+        let mut error = Error::new(reason, failure.message);
+        error.metadata = failure.details;
+        Self(error)
+    }
+}
+
+impl From<Refusal> for Failure {
+    fn from(Refusal(error): Refusal) -> Self {
+        Self {
+            details: error.metadata,
+            ..Self::of(error.reason, error.message)
+        }
     }
 }
 

@@ -99,6 +99,15 @@ impl Policies {
         })
     }
 
+    /// A Deny that applies, and has no condition.
+    pub fn always_denies(&self, request: &Request<'_>) -> Option<Source<'_>> {
+        in_lower_case(request.action, |action| {
+            let mut denies = (self.statements()).filter(|it| it.is_deny && !it.has_conditions());
+            let found = denies.find(|it| self.applies(it, action, request, Open::None));
+            found.map(|it| Source(&it.label))
+        })
+    }
+
     /// A Deny of one of these actions that can apply to some items of one of these resources.
     ///
     /// The keys of `dynamodb:` can have any value. Other keys have those in `context`. With

@@ -275,6 +275,10 @@ impl Statement {
         self.keys().any(Key::is_on_items)
     }
 
+    pub(crate) fn has_conditions(&self) -> bool {
+        !self.conditions.is_empty()
+    }
+
     pub(crate) fn conditions_hold(&self, facts: Facts<'_>) -> bool {
         (self.conditions.iter()).all(|it| it.holds(facts, self.is_deny))
     }

@@ -3721,6 +3721,12 @@ catalogue! {
         needs: "a server with controls and access keys",
         caught_by: Test("router"),
     }
+    UploadUnchecked "upload-unchecked" {
+        mistake: "The console reads a file for a key that may not write to the table.",
+        violates: "only a writer can make the server parse a file",
+        needs: "access keys",
+        caught_by: Test("router"),
+    }
     ControlsFollowCors "controls-follow-cors" {
         mistake: "The controls let in the web pages that -cors names.",
         violates: "a web page of another machine can't use the controls",

@@ -125,6 +125,23 @@ impl<'a> Judge<'a> {
         Err(self.denial(need, &arn, None))
     }
 
+    /// Like [`precheck`](Self::precheck), but it also refuses what a Deny forbids for all items.
+    pub fn may_allow_some_items(&self, need: &Need) -> Result<(), Denial> {
+        self.precheck(need)?;
+        let arn = need.arn(&self.principal.scope);
+        let request = Request {
+            action: &need.action,
+            resource: &arn,
+            context: &[&self.principal.context, &self.circumstances],
+            all_items: false,
+        };
+        let policies = self.key.policies();
+        match policies.and_then(|it| it.always_denies(&request)) {
+            Some(deny) => Err(self.denial(need, &arn, Some(deny))),
+            None => Ok(()),
+        }
+    }
+
     /// The verdict. `table` is the record of [`Need::table`], if that exists. A verdict without a
     /// record does not hold for a table that is found later.
     pub fn decide(&self, need: &Need, table: Option<&Table>) -> Result<Allowed<'a>, Denial> {

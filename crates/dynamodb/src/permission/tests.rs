@@ -629,3 +629,28 @@ fn the_mutants_are_noticed() {
         assert!(mutants::is_noticed(mutant, test), "{mutant:?}");
     }
 }
+
+#[test]
+fn a_caller_may_write_some_items_unless_nothing_allows_it_or_all_are_denied() {
+    let write = "dynamodb:BatchWriteItem";
+    let own_keys = json!({"ForAllValues:StringEquals": {"dynamodb:LeadingKeys": ["acme"]}});
+    let mut of_tenant = allow(&[write]);
+    of_tenant["Condition"] = own_keys;
+    let deny = json!({"Effect": "Deny", "Action": write, "Resource": "*"});
+    let other_keys = json!({"ForAnyValue:StringEquals": {"dynamodb:LeadingKeys": ["other"]}});
+    let circumstances = Circumstances {
+        source: None,
+        is_secure: true,
+        now_millis: 0,
+    };
+    let need = Need::of_table(OperationName::BatchWriteItem, "orders".parse().unwrap());
+    for (caller, expected) in [
+        (Caller::new("", &json!([of_tenant])), true),
+        (all_but(write, &other_keys), true),
+        (Caller::new("", &json!([allow(&["dynamodb:Scan"])])), false),
+        (Caller::new("rights = 'write'", &json!([deny])), false),
+    ] {
+        let judge = Judge::new(&caller.0, &caller.1, circumstances);
+        assert_eq!(judge.may_allow_some_items(&need).is_ok(), expected);
+    }
+}

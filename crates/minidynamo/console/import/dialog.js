@@ -1,49 +1,48 @@
 // Imports a file into a table. It shows what the file has before it writes.
 
-import { hasReason } from "../api.js";
+import { about, hasReason } from "../api.js";
 import { allowSubmit, ask, toast } from "../dialogs.js";
 import { checkbox, failed, field, h, input, loading, patch, select, show } from "../dom.js";
 import { count, number, sentence } from "../format.js";
 import { insertAll, writeAll } from "../items/batches.js";
-import { TYPES, preview } from "../items/values.js";
+import { preview } from "../items/values.js";
 import { commandBlock, commandLine } from "../shell.js";
-import { MOST_BYTES, checkedItems, readFile } from "./file.js";
+import { choiceFields, request } from "./choices.js";
+import { contentOf, readFile } from "./file.js";
 
 /** @typedef {import("../api.js").Table} Table */
 /** @typedef {import("../items/values.js").Item} Item */
-/** @typedef {import("./file.js").Content} Content */
+/** @typedef {import("./file.js").Choices} Choices */
+/** @typedef {import("./file.js").Verdict} Verdict */
 
 /** @type {[string, string][]} What to do if the table has another item with an item's key. */
 const IF_EXISTING = [["stop", "Stop the import"], ["keep", "Keep the table's item"], ["overwrite", "Overwrite it, with all its attributes"]];
 
-/**
- * The fields for the types of a CSV file's columns.
- * @param {import("./csv.js").Column[]} columns
- * @param {() => void} changed
- */
-function typeFields(columns, changed) {
-  const types = Object.entries(TYPES).map(([type, [text]]) => /** @type {[string, string]} */ ([type, text]));
-  const fields = columns.filter((column) => column.name !== "").map((column) => {
-    const name = preview({ S: column.name }, 40);
-    const choice = select(column.doubt ? [["", "Choose…"], ...types] : types, column.type, { disabled: column.isFixed, "aria-label": `Type of ${name}` });
-    choice.onchange = () => {
-      column.type = choice.value;
-      changed();
-    };
-    return field(name, choice);
-  });
-  return [h("p", {}, "CSV has no types, so check those of its columns. An empty cell is an absent attribute."), h("div", { class: "types" }, fields)];
+/** @param {string} text A message of the router. It may begin with the file's name, so it gets no capital. */
+function warning(text) {
+  return h("p", { class: "notice warning" }, `${text}.`);
 }
 
 /**
- * @param {Content} content
+ * @param {Verdict} verdict
  * @param {Item[]} items
  */
-function summary({ warnings }, items) {
+function summary(verdict, items) {
   return [
-    h("p", { role: "status" }, h("strong", {}, `The file has ${count(items.length, "item")}.`), " The first one is ", h("code", {}, preview({ M: items[0] }, 200))),
-    ...warnings.map((text) => h("p", { class: "notice warning" }, text)),
+    h("p", { role: "status" }, h("strong", {}, `The file has ${count(items.length, "item")}.`), verdict.preview.length > 0 && " These are among the first:"),
+    ...verdict.preview.map((item) => h("code", {}, preview({ M: item }, 300))),
+    ...verdict.warnings.map(warning),
   ];
+}
+
+/**
+ * @param {string} table
+ * @param {File} file
+ * @param {boolean} isCsv
+ */
+function commandHint(table, file, isCsv) {
+  const command = commandLine("import", [table, file.name], isCsv ? ["--format", "csv"] : []);
+  return [h("p", { class: "hint" }, "The command line reads larger files, folders and templates:"), commandBlock(command)];
 }
 
 /**
@@ -88,7 +87,20 @@ async function putAll(table, items, ifExisting, stop, progress) {
 function lossFields(losses, changed) {
   const { box, element } = checkbox("Accept this loss");
   box.onchange = () => changed(box.checked);
-  return [...losses.map((text) => h("p", { class: "notice warning" }, text)), element];
+  return [...losses.map(warning), element];
+}
+
+/**
+ * Takes the chosen file, and leaves an empty one of its name. A browser reports no change if the user chooses the same file again.
+ * @param {HTMLInputElement} chooser
+ */
+function takeFile(chooser) {
+  const file = chooser.files?.[0];
+  if (!file) return undefined;
+  const standIn = new DataTransfer();
+  standIn.items.add(new File([], file.name));
+  chooser.files = standIn.files;
+  return file;
 }
 
 /**
@@ -99,54 +111,81 @@ export function importFile(table, changed) {
   const name = table.TableName;
   const chooser = input({ type: "file", required: true });
   const ifExisting = select(IF_EXISTING, "stop");
-  const [types, report, progress] = [h("div", { class: "stack" }), h("div", { class: "stack" }), h("div", { class: "hint", role: "status" })];
-  /** @type {Item[]} Those that the report shows. */
-  let ready = [];
-  let checks = 0;
+  const fields = h("fieldset", { class: "stack plain" });
+  const report = h("div", { class: "stack" });
+  const progress = h("div", { class: "hint", role: "status" });
+  /** @type {{file: File, items: Item[]} | undefined} What the report shows. */
+  let ready;
+  let checking = new AbortController();
 
-  /** @param {Content} [known] The file's content, if only a type has changed. */
-  async function check(known) {
-    const [file, own] = [chooser.files?.[0], ++checks];
+  /**
+   * @param {File} file
+   * @param {Choices} choices
+   * @param {{verdict: Verdict, items: Item[]}} answer
+   */
+  function showAnswer(file, choices, { verdict, items }) {
+    const { csv, problem, losses } = verdict;
+    const focused = document.activeElement?.ariaLabel;
+    show(fields, csv && choiceFields(table, csv, choices, () => void check(file, choices)));
+    [...fields.querySelectorAll("select")].find((it) => it.ariaLabel === focused)?.focus();
+    if (problem) {
+      const cure = request(csv);
+      const notice = h("div", { class: "notice bad", role: "alert" }, h("p", {}, `${problem}.`), cure && h("p", {}, cure));
+      return show(report, notice, !cure && commandHint(name, file, Boolean(csv)));
+    }
+    if (items.length === 0) return show(report, failed("This file has no items."));
+    ready = { file, items };
+    allowSubmit(dialog, losses.length === 0);
+    show(report, summary(verdict, items), losses.length > 0 && lossFields(losses, (isAccepted) => allowSubmit(dialog, isAccepted)));
+  }
+
+  /**
+   * @param {File | undefined} file
+   * @param {Choices} choices
+   */
+  async function check(file, choices) {
+    checking.abort();
+    checking = new AbortController();
+    const { signal } = checking;
+    ready = undefined;
     allowSubmit(dialog, false);
-    if (!known) show(types);
     show(report, file && loading("the file"));
     if (!file) return;
     try {
-      const content = known ?? (await readFile(table, file));
-      if (own !== checks) return;
-      if (!known && content.columns.length > 0) show(types, typeFields(content.columns, () => void check(content)));
-      const open = content.columns.find((it) => it.type === "");
-      if (open) throw new Error(`Choose the type of the column ${preview({ S: open.name }, 40)}. ${open.doubt}`);
-      const { items, losses } = await checkedItems(table, content);
-      if (own !== checks) return;
-      ready = items;
-      allowSubmit(dialog, losses.length === 0);
-      show(report, summary(content, items), losses.length > 0 && lossFields(losses, (isAccepted) => allowSubmit(dialog, isAccepted)));
+      const answer = await readFile(name, file, choices, signal);
+      if (!signal.aborted) showAnswer(file, choices, answer);
     } catch (error) {
-      if (own !== checks) return;
-      const command = commandLine("import", [name, file.name], /\.[ct]sv(\.gz)?$/i.test(file.name) ? ["--format", "csv"] : []);
-      show(report, failed(error), h("p", { class: "hint" }, "The command line reads larger files, and more formats:"), commandBlock(command));
+      if (!signal.aborted) show(report, failed(error), commandHint(name, file, /\.[ct]sv(\.gz)?$/i.test(file.name)));
     }
   }
 
-  chooser.onchange = () => void check();
+  chooser.onchange = () => {
+    show(fields);
+    void check(takeFile(chooser), { types: new Map() });
+  };
   const content = [
     field("File", chooser),
-    h("p", { class: "hint" }, `JSON or CSV as from Download, or lines or a list of items in JSON, up to ${MOST_BYTES / 1e6} MB. For more, use `, h("code", {}, "minidynamo import"), "."),
-    types,
+    h("p", { class: "hint" }, `JSON or CSV, up to ${about.upload_bytes / 1e6} MB. The rules are those of `, h("code", {}, "minidynamo import"), "."),
+    fields,
     report,
     field("If the table has another item with the same key", ifExisting),
     progress,
   ];
   let hasBegun = false;
   const dialog = ask({ title: `Import a file into ${name}`, submit: "Import", stops: true }, content, async (stop) => {
-    const items = ready;
+    if (!ready) throw new Error("Choose a file, and wait for its check.");
+    const { file, items } = ready;
+    await contentOf(file);
     hasBegun = true;
-    const skipped = await putAll(table, items, ifExisting.value, stop, progress);
+    chooser.disabled = fields.disabled = true;
+    const skipped = await putAll(table, items, ifExisting.value, stop, progress).finally(() => (chooser.disabled = fields.disabled = false));
     const rest = skipped > 0 ? `, and skipped ${count(skipped, "item")} whose key the table already had` : "";
     toast(`Imported ${count(items.length - skipped, "item")}${rest}.`);
   });
   allowSubmit(dialog, false);
   dialog.classList.add("wide");
-  dialog.addEventListener("close", () => hasBegun && changed());
+  dialog.addEventListener("close", () => {
+    checking.abort();
+    if (hasBegun) changed();
+  });
 }

@@ -6,7 +6,7 @@ import { count } from "../format.js";
 import { columnsOf } from "./columns.js";
 import { toList, toPlain } from "./plain.js";
 import { LARGE_LIMIT } from "./search.js";
-import { attribute } from "./values.js";
+import { TYPES, attribute, typeOf } from "./values.js";
 
 /** @typedef {import("./values.js").Item} Item */
 
@@ -17,22 +17,26 @@ const CELL_START = /(^|[;\t\r\n])/.source;
 /** One that already has apostrophes gets another, so that an import can always remove one. */
 const FORMULA_AHEAD = /(?='*(?:"|[^\S\t\r\n])*[=+\-@＝＋－＠])/.source;
 const FORMULA = new RegExp(CELL_START + FORMULA_AHEAD, "g");
-const GUARDED_FORMULA = new RegExp(`${CELL_START}'${FORMULA_AHEAD}`, "g");
-
-/**
- * The text of a downloaded cell, without the apostrophes that it has got.
- * @param {string} text
- */
-export function withoutApostrophes(text) {
-  return text.replace(GUARDED_FORMULA, "$1");
-}
 
 /** @param {import("./values.js").Value | undefined} value */
 function cell(value) {
   if (!value) return "";
   if ("N" in value) return value.N;
+  if ("NULL" in value) return "null";
   const text = value.S ?? value.B ?? toPlain(toList(value));
   return `"${text.replace(FORMULA, "$1'").replaceAll('"', '""')}"`;
+}
+
+/**
+ * A column's name with its type, as `minidynamo import` reads it. NULL goes with any type.
+ * @param {string} name
+ * @param {Item[]} items
+ */
+function typedHeading(name, items) {
+  const types = new Set(items.flatMap((item) => attribute(item, name) ?? []).map(typeOf));
+  types.delete("NULL");
+  const [type = "NULL"] = types;
+  return `${name} (${types.size > 1 ? "mixed" : TYPES[type][0].toLowerCase()})`;
 }
 
 /**
@@ -41,7 +45,7 @@ function cell(value) {
  */
 export function toCsv(items, keys) {
   // Excel needs the byte order mark to read UTF-8.
-  return `\uFEFF${toCells(items, keys, ",")}`;
+  return `\uFEFF${toCells(items, keys, ",", (name) => typedHeading(name, items))}`;
 }
 
 /**
@@ -49,11 +53,12 @@ export function toCsv(items, keys) {
  * @param {Item[]} items
  * @param {string[]} keys
  * @param {string} delimiter
+ * @param {(name: string) => string} [heading]
  */
-export function toCells(items, keys, delimiter) {
+export function toCells(items, keys, delimiter, heading = String) {
   const names = columnsOf(items, keys).map((column) => column.name);
   if (names.length * items.length > MOST_CHARACTERS) throw new Error("These items have too many different attributes for CSV. Choose JSON.");
-  const header = names.map((S) => cell({ S })).join(delimiter);
+  const header = names.map((name) => cell({ S: heading(name) })).join(delimiter);
   const rows = items.map((item) => names.map((name) => cell(attribute(item, name))).join(delimiter));
   return `${[header, ...rows].join("\r\n")}\r\n`;
 }
@@ -94,7 +99,7 @@ export function download(page, { table, keys, source }) {
   const format = select([["json", "JSON, for minidynamo import"], ["csv", "CSV, for a spreadsheet"]]);
   const extent = select([["all", "All pages"], ["page", `This page: ${count(page.length, "item")}`]]);
   const progress = h("div", { class: "hint" });
-  const hint = h("p", { class: "hint" }, "JSON keeps every value exactly. CSV puts an apostrophe before text that looks like a formula.");
+  const hint = h("p", { class: "hint" }, "JSON keeps every value exactly. CSV names each column's type in its heading, and puts an apostrophe before text that looks like a formula.");
   const content = [field("Format", format), source && field("Items", extent), hint, progress];
   ask({ title: "Download the results", submit: "Download", onlyReads: true }, content, async () => {
     const items = source && extent.value === "all" ? await readAll(source, progress) : page;

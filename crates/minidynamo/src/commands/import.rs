@@ -4,7 +4,7 @@
 //! command's task prepares the tables, and writes several batches at once.
 
 mod batches;
-mod csv;
+pub(crate) mod csv;
 mod dynamodb_local;
 mod large;
 mod left_out;
@@ -15,6 +15,7 @@ mod pipeline;
 mod repeats;
 mod seed;
 mod tables;
+pub(crate) mod upload;
 mod write;
 
 use std::io::IsTerminal as _;

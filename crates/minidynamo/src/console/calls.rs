@@ -1,6 +1,6 @@
 //! What the page can ask for. A call has the name of a command, and answers like its `--output json`.
-//! `whoami` and `backup-cluster` have no command, and the calls below `controls/` answer like those
-//! controls for tests.
+//! `whoami`, `backup-cluster` and [`read-file`](super::upload) have no command. The calls below
+//! `controls/` answer like those controls for tests, and `sql` like `ExecuteStatement`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,9 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tonic::Status;
 
-use super::{Refusal, document};
+use super::{Refusal, document, upload};
+use crate::commands::sql::advice;
+use crate::failure::Failure;
 use crate::output::json;
 
 /// A foreign page can't send this header without asking for permission, which it does not get.
@@ -31,8 +33,11 @@ const OWN_HEADER: &str = "x-minidynamo-console";
 /// How long an operation of DynamoDB's protocol may take, as on its own port.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
+/// The router refuses a longer statement, and the search for its mistakes would be slow.
+const MAX_ADVISED_BYTES: usize = 32 << 10;
+
 type Caller = Extension<Channel>;
-type Answer = Result<Response, Refusal>;
+pub(super) type Answer = Result<Response, Refusal>;
 
 pub(super) fn routes(router: InProcess) -> Router {
     let mut all = Router::new();
@@ -51,6 +56,11 @@ pub(super) fn routes(router: InProcess) -> Router {
         .route("/describe-table", post(describe_table))
         .route("/ok-to-stop", post(ok_to_stop))
         .route("/drain-node", post(drain_node))
+        .route("/sql", post(sql))
+        .route(
+            "/read-file/{table}",
+            post(upload::read_file).with_state(router.clone()),
+        )
         .route("/dynamodb/{operation}", post(dynamodb))
         .route_layer(DefaultBodyLimit::max(MAX_MESSAGE_BYTES))
         .route_layer(from_fn_with_state(router, identify))
@@ -194,13 +204,44 @@ async fn dynamodb(
     Path(operation): Path<String>,
     body: Bytes,
 ) -> Answer {
+    Ok(document(operate(channel, &operation, body).await?))
+}
+
+/// A failure has the detail `advice`, if the command has some.
+async fn sql(Extension(channel): Caller, body: Bytes) -> Answer {
+    #[derive(Deserialize)]
+    struct Arguments {
+        #[serde(rename = "Statement")]
+        statement: String,
+    }
+    let Arguments { statement } = parse(&body)?;
+    if statement.len() <= MAX_ADVISED_BYTES {
+        advice::check(&statement)?;
+    }
+    let answer = operate(channel, "ExecuteStatement", body).await;
+    answer.map(document).map_err(|refusal| {
+        let mut failure = Failure::from(refusal);
+        let advice = advice::for_failure(&failure, &statement);
+        let advice = advice.map(|it| ("advice".to_owned(), it));
+        failure.details.extend(advice);
+        failure.into()
+    })
+}
+
+/// Runs an operation of DynamoDB's protocol, and returns the body of its response.
+pub(super) async fn operate(
+    channel: Channel,
+    operation: &str,
+    body: Bytes,
+) -> Result<Bytes, Refusal> {
+    let operation = operation.to_owned();
     let mut request = tonic::Request::new(v1::DynamodbRequest { operation, body });
     request.set_timeout(TIMEOUT);
     let mut items = KeyValueClient::new(channel).max_decoding_message_size(api::MAX_ANSWER_BYTES);
-    Ok(document(items.dynamodb(request).await?.into_inner().body))
+    Ok(items.dynamodb(request).await?.into_inner().body)
 }
 
-fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
+pub(super) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
     serde_json::from_slice(body).map_err(|error| Refusal(Error::invalid("body", error)))
 }
 

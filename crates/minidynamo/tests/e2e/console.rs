@@ -1,5 +1,9 @@
 //! The console, in a browser and by bare HTTP.
 
+mod cluster;
+mod forms;
+mod import;
+
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;

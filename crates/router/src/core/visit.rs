@@ -28,7 +28,7 @@ pub(crate) enum Operation {
     Dynamodb(OperationName),
     /// One of Lambda's calls for triggers.
     Lambda(&'static str),
-    /// One of the controls for tests.
+    /// One of the controls for tests, or the console's reading of a file.
     Control(&'static str),
     /// One of the calls of STS.
     Sts(&'static str),

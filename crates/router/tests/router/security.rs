@@ -689,6 +689,27 @@ async fn the_console_shows_the_controls_only_to_an_operator() {
     }
 }
 
+#[tokio::test]
+async fn the_console_takes_a_file_only_from_a_writer_of_its_table() {
+    let (_cluster, router, _) = start(KEYS, |_| {}).await;
+    let console = router.in_process();
+    let connection = Arc::new(environment::Connection::default());
+    connection.set_encrypted();
+    for (key, expected) in [
+        ("writer:secret", None),
+        ("writer:wrong", Some(Reason::Unauthenticated)),
+        ("reader:secret", Some(Reason::PermissionDenied)),
+        ("stranger:secret", Some(Reason::PermissionDenied)),
+    ] {
+        let mut headers = http::HeaderMap::new();
+        headers.insert("authorization", basic(key).parse().unwrap());
+        let refusal = console
+            .admit_upload(&connection, &headers, "existing")
+            .err();
+        assert_eq!(refusal.map(|it| it.reason), expected, "{key}");
+    }
+}
+
 #[cfg(feature = "mutants")]
 #[test]
 fn mistakes_with_keys_are_noticed() {
@@ -718,6 +739,11 @@ fn mistakes_with_keys_are_noticed() {
         Mutant("KeysNotReloaded"),
         revoked_keys_stay_out,
         "PutResponse",
+    );
+    assert_noticed(
+        Mutant("UploadUnchecked"),
+        the_console_takes_a_file_only_from_a_writer_of_its_table,
+        "reader:secret",
     );
     assert_noticed(
         Mutant("ConsoleControlsUnchecked"),

@@ -42,6 +42,12 @@ pub(super) struct Batch {
 }
 
 impl Batch {
+    pub(super) fn push(&mut self, entry: Entry) {
+        self.bytes += entry.item.json.len();
+        self.end = entry.place.offset;
+        self.entries.push(entry);
+    }
+
     pub(super) fn keep_last_of_each_key(&mut self) {
         let mut keys = HashSet::new();
         self.entries.reverse();
@@ -55,6 +61,27 @@ pub(super) struct Entry {
     pub(super) key_hash: u64,
     pub(super) item: Item,
     pub(super) place: Place,
+}
+
+impl Entry {
+    /// Fails if the table or one of its indexes would refuse the item.
+    pub(super) fn new(
+        table: &str,
+        schema: &Schema,
+        item: Item,
+        place: Place,
+    ) -> Result<Self, String> {
+        let key = schema.key_of(&item)?;
+        schema.check_indexes(&item)?;
+        let mut hasher = DefaultHasher::new();
+        (table, &key).hash(&mut hasher);
+        Ok(Self {
+            key,
+            key_hash: hasher.finish(),
+            item,
+            place,
+        })
+    }
 }
 
 /// Starts the thread. It ends with the input, or when the receiver is dropped.
@@ -127,18 +154,8 @@ impl Sink for Packer {
             self.flush(place.offset)?;
             table.clone_into(&mut self.batch.table);
         }
-        let key = self.schema_of(table)?.key_of(&item)?;
-        let mut hasher = DefaultHasher::new();
-        (table, &key).hash(&mut hasher);
-        let batch = &mut self.batch;
-        batch.bytes += bytes;
-        batch.end = place.offset;
-        batch.entries.push(Entry {
-            key,
-            key_hash: hasher.finish(),
-            item,
-            place,
-        });
+        let entry = Entry::new(table, self.schema_of(table)?, item, place)?;
+        self.batch.push(entry);
         Ok(())
     }
 

@@ -2,11 +2,12 @@
 
 use client::Reason;
 use serde_json::{Value, json};
-use transfer::{Csv, Decimal, Encoding, Format, Input, Kind, Options, Schema};
+use transfer::{Csv, Decimal, Encoding, Format, Input, Kind, Options, Schema, Survey};
 
 use super::tables;
 use crate::commands::Context;
 use crate::commands::call::{Call, Operation};
+use crate::commands::json_list::elements;
 use crate::failure::Failure;
 use crate::output;
 
@@ -56,15 +57,17 @@ impl Flags {
     }
 }
 
-fn column(text: &str) -> Result<(String, Kind), String> {
-    let parsed = text.rsplit_once(':').and_then(|(name, kind)| {
-        let kind = Kind::from_name(&kind.trim().to_ascii_uppercase())?;
-        Some((name.trim().to_owned(), kind))
-    });
-    parsed.ok_or_else(|| "expected NAME:TYPE, with S, N, B, BOOL, NULL, L, M, SS, NS or BS".into())
+fn column(text: &str) -> Result<(String, Kind), &'static str> {
+    let (name, type_name) = text.rsplit_once(':').unwrap_or((text, ""));
+    Ok((name.trim().to_owned(), kind(type_name)?))
 }
 
-fn decimal(text: &str) -> Result<Decimal, &'static str> {
+pub(crate) fn kind(name: &str) -> Result<Kind, &'static str> {
+    Kind::from_name(&name.trim().to_ascii_uppercase())
+        .ok_or("expected NAME:TYPE, with S, N, B, BOOL, NULL, L, M, SS, NS or BS")
+}
+
+pub(crate) fn decimal(text: &str) -> Result<Decimal, &'static str> {
     match text {
         "point" => Ok(Decimal::Point),
         "comma" => Ok(Decimal::Comma),
@@ -72,7 +75,7 @@ fn decimal(text: &str) -> Result<Decimal, &'static str> {
     }
 }
 
-fn encoding(name: &str) -> Result<&'static Encoding, &'static str> {
+pub(crate) fn encoding(name: &str) -> Result<&'static Encoding, &'static str> {
     Encoding::for_label_no_replacement(name.as_bytes())
         .ok_or("expected a name like windows-1252, iso-8859-15, macintosh or shift_jis")
 }
@@ -107,35 +110,43 @@ pub(super) async fn choose_types(
         |error: transfer::Error| Failure::usage(error.message).with_advice("nothing was written");
     let read = reading.await;
     let read = read.map_err(|_| Failure::new("reading has failed"))?;
-    let (input, survey) = read.map_err(refused)?;
-    let mut items = Vec::new();
-    if survey.needs_sample() {
-        let advice = "to import without a look at the table's items, name all columns in \
-                      --types, or add --all-text";
-        let sampled = sample(context, table).await;
-        items = sampled.map_err(|failure| failure.with_advice(advice))?;
-    }
-    csv.choices = survey.choose(csv, &items).map_err(refused)?;
-    for remark in &csv.choices.remarks {
+    let (input, mut survey) = read.map_err(refused)?;
+    let scan = |request: Value| {
+        let call = Call::new(&context.client, Operation::Scan, &request);
+        call.waiting_out(&context.throttle).into_future()
+    };
+    let advice = "to import without a look at the table's items, name all columns in --types, or \
+                  add --all-text";
+    let sampled = add_sample(&mut survey, table, scan).await;
+    sampled.map_err(|failure| failure.with_advice(advice))?;
+    csv.choices = survey.choose(csv).map_err(refused)?;
+    for remark in csv.choices.remarks.iter().chain(&csv.choices.summary) {
         output::remark(remark);
     }
     Ok(input)
 }
 
-async fn sample(context: &Context, table: &str) -> Result<Vec<Value>, Failure> {
+/// Shows the survey some of the table's items, if it needs them. `scan` sends a request of `Scan`.
+pub(crate) async fn add_sample<F: Future<Output = Result<Value, Failure>>>(
+    survey: &mut Survey,
+    table: &str,
+    scan: impl Fn(Value) -> F,
+) -> Result<(), Failure> {
+    if !survey.needs_sample() {
+        return Ok(());
+    }
     let mut request = json!({ "TableName": table, "ConsistentRead": true });
-    let mut items = Vec::new();
+    let mut wanted = SAMPLE_ITEMS;
     for _ in 0..SAMPLE_PAGES {
-        request["Limit"] = (SAMPLE_ITEMS - items.len()).into();
-        let call = Call::new(&context.client, Operation::Scan, &request);
-        let mut page = call.waiting_out(&context.throttle).await?;
-        if let Value::Array(found) = page["Items"].take() {
-            items.extend(found);
-        }
+        request["Limit"] = wanted.into();
+        let mut page = scan(request.clone()).await?;
+        let items = elements(&page["Items"]).as_slice();
+        survey.add_sample(items);
+        wanted = wanted.saturating_sub(items.len());
         request["ExclusiveStartKey"] = page["LastEvaluatedKey"].take();
-        if items.len() >= SAMPLE_ITEMS || request["ExclusiveStartKey"].is_null() {
+        if wanted == 0 || request["ExclusiveStartKey"].is_null() {
             break;
         }
     }
-    Ok(items)
+    Ok(())
 }

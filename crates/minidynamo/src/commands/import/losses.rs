@@ -181,7 +181,7 @@ impl Import<'_> {
             Some(schema) => Some(schema),
             None => tables::existing(self.client, &name).await?,
         };
-        let schema = known.unwrap_or_else(|| Schema::of(&definition.table));
+        let schema = known.unwrap_or_else(|| Schema::of(&definition.table).before_global_indexes());
         // Without one of its keys, different items would seem to be the same.
         let keys = elements(&definition.table["KeySchema"]).len();
         if schema.keys.is_empty() || Schema::of(&definition.table).keys.len() < keys {
@@ -201,24 +201,19 @@ impl Import<'_> {
         definition: &Definition,
         at: &Place,
     ) -> Result<(), Failure> {
-        let defined = Schema::of(&definition.table);
-        if self.losses.are_accepted || defined.keys == schema.keys {
-            return Ok(());
+        match of_keys(name, schema, definition, at) {
+            Some(loss) if !self.losses.are_accepted => Err(self.refuse(format!(
+                "{loss}. Import into a new table, or add {} to keep only the last item of each of \
+                 the table's keys",
+                self.losses.flag
+            ))),
+            _ => Ok(()),
         }
-        Err(self.refuse(format!(
-            "{at}: the definition has the keys {}, but table {} has {}. Import into a new table, \
-             or add {} to keep only the last item of each of the table's keys",
-            keys_of(&defined),
-            name.escape_debug(),
-            keys_of(schema),
-            self.losses.flag
-        )))
     }
 
     /// Returns the warning for an unfinished scan, if that is accepted.
     pub(super) fn check_scan(&mut self, at: &Place) -> Result<String, Failure> {
-        let problem =
-            format!("{at}: the last page has a continuation key, so the scan may have more items");
+        let problem = of_scan(at);
         if self.losses.are_accepted {
             return Ok(problem);
         }
@@ -233,9 +228,9 @@ impl Import<'_> {
         let Some(repeats) = repeats else {
             return Ok(());
         };
-        let example = repeats.example;
-        let items = super::count(repeats.count);
         if are_accepted {
+            let example = repeats.example;
+            let items = super::count(repeats.count);
             let warning = format!("{example}. Later items have replaced {items} in all");
             self.warnings.push(warning);
             return Ok(());
@@ -250,15 +245,36 @@ impl Import<'_> {
         } else {
             format!("Check the table's keys, or add {flag} to keep the last item of each key")
         };
-        Err(self.refuse(format!(
-            "{example}. Repeated keys lose {items} in all. {remedy}"
-        )))
+        Err(self.refuse(format!("{}. {remedy}", repeats.loss())))
     }
 
     fn refuse(&mut self, message: String) -> Failure {
         self.refusal = Some(Refusal::Loss);
         Failure::usage(message)
     }
+}
+
+/// The loss, if a definition has other keys than its table.
+pub(super) fn of_keys(
+    name: &str,
+    schema: &Schema,
+    definition: &Definition,
+    at: &Place,
+) -> Option<String> {
+    let defined = Schema::of(&definition.table);
+    (defined.keys != schema.keys).then(|| {
+        format!(
+            "{at}: the definition has the keys {}, but table {} has {}",
+            keys_of(&defined),
+            name.escape_debug(),
+            keys_of(schema)
+        )
+    })
+}
+
+/// The loss of a scan whose last page is here.
+pub(super) fn of_scan(at: &Place) -> String {
+    format!("{at}: the last page has a continuation key, so the scan may have more items")
 }
 
 fn keys_of(schema: &Schema) -> String {

@@ -407,6 +407,9 @@ impl<'a> Import<'a> {
             ));
         }
         let table = self.table(name, &described);
+        if is_missing {
+            table.schema = schema.before_global_indexes();
+        }
         if !table.definitions.contains(&definition.table) {
             table.definitions.push(definition.table);
         }

@@ -36,6 +36,9 @@ const FIND_PAIRS: &str = "
         WINDOW same AS (PARTITION BY target, key ORDER BY items.number)
     ) WHERE next IS NOT NULL ORDER BY 1";
 
+/// About how much an item takes, without its key.
+const ROW_BYTES: usize = 64;
+
 /// The keys of an input.
 pub(super) struct Ledger {
     database: Connection,
@@ -78,9 +81,33 @@ pub(super) struct Repeats {
     pub(super) example: String,
 }
 
+impl Repeats {
+    pub(super) fn loss(&self) -> String {
+        let items = super::count(self.count);
+        format!("{}. Repeated keys lose {items} in all", self.example)
+    }
+}
+
 impl Ledger {
     pub(super) fn new(seeds: Vec<PathBuf>) -> Result<Self, Failure> {
-        let database = Connection::open("").map_err(unusable)?;
+        Self::in_database(Connection::open("").map_err(unusable)?, seeds)
+    }
+
+    /// A ledger for a server, which must leave no keys in files. Its user bounds its memory.
+    pub(super) fn in_memory() -> Result<Self, Failure> {
+        let database = Connection::open_in_memory().map_err(unusable)?;
+        let sorts_in_memory = database.execute_batch("PRAGMA temp_store = MEMORY");
+        sorts_in_memory.map_err(unusable)?;
+        Self::in_database(database, Vec::new())
+    }
+
+    /// About how much the rows of a batch and their sort take.
+    pub(super) fn bytes_for(batch: &Batch) -> usize {
+        let rows = batch.entries.iter();
+        rows.map(|entry| ROW_BYTES + entry.key.len()).sum()
+    }
+
+    fn in_database(database: Connection, seeds: Vec<PathBuf>) -> Result<Self, Failure> {
         database.execute_batch(CREATE).map_err(unusable)?;
         Ok(Self {
             database,

@@ -4,8 +4,7 @@ use serde_json::{Map, Value};
 
 use crate::failure::Failure;
 
-/// Returns the item in DynamoDB's JSON. A key attribute without a type is no object. So an item has
-/// types if all its attributes are objects.
+/// Returns the item in DynamoDB's JSON.
 pub(super) fn parse(text: &str) -> Result<Value, Failure> {
     let invalid = |error: serde_json::Error| {
         Failure::usage(format!(
@@ -14,7 +13,7 @@ pub(super) fn parse(text: &str) -> Result<Value, Failure> {
     };
     // This also limits the depth.
     let item: Map<String, Value> = serde_json::from_str(text).map_err(invalid)?;
-    if item.values().all(Value::is_object) {
+    if transfer::Item::has_types(text.trim()) {
         return Ok(item.into());
     }
     let typed = transfer::Item::parse(text.trim());

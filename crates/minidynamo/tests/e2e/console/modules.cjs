@@ -1,7 +1,6 @@
 // Checks modules of the console without their views. Each check takes a page of the console.
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");
-const { gzipSync } = require("node:zlib");
 
 async function plainJsonLosesNothing(page, allTypes) {
   const items = [
@@ -40,7 +39,7 @@ async function csvHasNoFormulas(page) {
   ];
   const items = cells.map(([value]) => ({ "=name": value }));
   const csv = await page.evaluate(async (items) => (await import("/items/download.js")).toCsv(items, []), items);
-  assert.deepEqual(csv.split("\r\n"), [`\uFEFF"'=name"`, ...cells.map(([, text]) => text), ""]);
+  assert.deepEqual(csv.split("\r\n"), [`\uFEFF"'=name (mixed)"`, ...cells.map(([, text]) => text), ""]);
 }
 
 async function streamsAreReadThroughSplitsWithinBounds(page) {
@@ -91,102 +90,6 @@ async function storageFiguresTellNothingFromZero(page) {
     return nodes.map((node) => storageFigures(node).map(([, value]) => value).join(", "));
   }, [busy, started]);
   assert.deepEqual(shown, ["1 MiB/s, 4.5 ×, 1.5 ×, 75 %, 5/s, 1.25 ms, 2 KiB", "–, –, –, –, –, –, 0 B"]);
-}
-
-async function importedFilesAreReadExactlyOrRefused(page, allTypes) {
-  const [a, b] = [{ id: { S: "a" }, n: { N: "1" } }, { id: { S: "b" }, n: { N: "2" } }];
-  const lines = '{"id": "a", "n": 1}\r\n\r\n{"id": "b", "n": 2}';
-  const withValue = (json) => `{"id": "a", "n": 1, "v": ${json}}`;
-  // The names have 4 bytes, and the key's values 3.
-  const withSize = (bytes) => withValue(JSON.stringify("x".repeat(bytes - 7)));
-  const cases = [
-    [`\uFEFF${lines}`, [a, b]],
-    [gzipSync(lines), [a, b]],
-    [Buffer.from(`\uFEFF${lines}`, "utf16le"), [a, b]],
-    [JSON.stringify([a, allTypes], null, 2), [a, allTypes]],
-    [JSON.stringify({ Count: 1, LastEvaluatedKey: b, Items: [a] }) + JSON.stringify({ Item: b }), [a, b]],
-    ['{"id": "a", "n": 0.1e1, "old": true} {"id": "a", "n": 1}', [a]],
-    [withValue('9007199254740993, "Items": ["]"]'), [{ ...a, v: { N: "9007199254740993" }, Items: { L: [{ S: "]" }] } }]],
-    [withSize(409_600), [{ ...a, v: { S: "x".repeat(409_593) } }]],
-    ['id;n;zip;text\r\na;1;007;"x;""y""\nz"\r\n;;;\r\nb;2;;', [{ ...a, zip: { S: "007" }, text: { S: 'x;"y"\nz' } }, b]],
-    ["id (S)\tn (N)\tok (BOOL)\na\t1\tTRUE\n", [{ ...a, ok: { BOOL: true } }]],
-    [`\uFEFF"id","n","'@v"\r\n"a",1,"'+49;''-1"\r\n`, [{ ...a, "@v": { S: "+49;'-1" } }]],
-    ['\uFEFF"id","n","v"\r\n"a",1,1234567890123456789\r\n', [{ ...a, v: { N: "1234567890123456789" } }]],
-    ['"id","n","v"\n"a",1,1234567890123456789', [{ ...a, v: { S: "1234567890123456789" } }]],
-    ["id;n;v\na;1;2\nSumme;1;2", /Line 3: The last row looks like totals/],
-    [" \n", /has no items/],
-    [lines.slice(0, -1), /Line 3: This \{ is not closed/],
-    [`${lines}\nthe end`, /Line 4: An item is an object/],
-    ['[{"id": "a", "n": 1}, 5]', /An item is an object/],
-    ['\n{"id": "a",}', /Line 2: That is not JSON/],
-    ['{"id": "a"}', /lacks the key "n"/],
-    ['{"id": "", "n": 1}', /"id" must have 1 to 2048 bytes/],
-    ['{"id": {"S": "a"}, "n": {"N": 1}}', /numbers need quotes/],
-    [withValue("1".repeat(39)), /more than 38 digits/],
-    [withValue("1e126"), /not between/],
-    [withValue('{"$NS": [1, 1.0]}'), /an element twice/],
-    [withValue('{"$SS": []}'), /can't be empty/],
-    [withValue('{"$B": "aGk"}'), /not base64/],
-    [withValue('{"$B": "aGl="}'), /not base64/],
-    [withValue('"\\ud800"'), /half a character/],
-    [withValue(`${"[".repeat(32)}1${"]".repeat(32)}`), /32 levels/],
-    [withSize(409_601), /larger than 400 KiB/],
-    ['{"id": "a", "n": 1, "taste": [1]}', /list of 2 numbers/],
-    ["title\nid,n\na,1", /nor CSV whose first row names exactly "id" and "n". It begins with: title/],
-    ["id,n\na,1,5", /Line 2, item 1: The first row has 2 cells, but this one has 3/],
-    ['id,n\n"a,1', /Line 2: A cell in quotes does not end/],
-    ["id,n,n\na,1,2", /Two columns/],
-    [Buffer.from("id,n\nKöln,1", "latin1"), /not text in UTF-8/],
-    [gzipSync(lines).subarray(0, 30), /can't read or unpack/],
-    [gzipSync(" ".repeat(20_000_001)), /more than 20 MB/],
-  ];
-  const outcomes = await page.evaluate(async (files) => {
-    const [{ checkedItems, readFile }, { describeTable }] = await Promise.all([import("/import/file.js"), import("/api.js")]);
-    const table = await describeTable("people");
-    const read = async (file) => (await checkedItems(table, await readFile(table, new Blob([Uint8Array.from(atob(file), (it) => it.charCodeAt(0))])))).items;
-    return Promise.all(files.map((file) => read(file).then(JSON.stringify, String)));
-  }, cases.map(([content]) => Buffer.from(content).toString("base64")));
-  cases.forEach(([, expected], position) => {
-    if (expected instanceof RegExp) assert.match(outcomes[position], expected);
-    else assert.equal(outcomes[position], JSON.stringify(expected));
-  });
-}
-
-async function anAmbiguousColumnGetsNoType(page) {
-  const cases = [
-    [["9.50", "1.299"], [], "N"],
-    [["TRUE", "false"], [], "BOOL"],
-    [["10115", "01067"], [], "S"],
-    [["1984", "Emma", "Ulysses"], [], "S"],
-    [["10115"], ["S"], "S"],
-    [["9.5", "n/a", "n/a"], [], ""],
-    [["1.299", "5"], [], ""],
-    [["12,50 €"], [], ""],
-    [["007"], ["N"], ""],
-    [["5"], ["N", "S"], ""],
-    [["5"], null, ""],
-  ];
-  const found = await page.evaluate(async (cases) => {
-    const { guessType } = await import("/import/guess.js");
-    return cases.map(([texts, known]) => guessType(texts.map((text) => ({ text, isQuoted: false })), { quotesText: false, isDownload: false }, known ?? undefined).type);
-  }, cases);
-  assert.deepEqual(found, cases.map(([, , type]) => type));
-
-  const files = [
-    ["id;price\na;1.299", ""],
-    ["id (S);c (N)\na;1.299", ""],
-    ["id (S),c (N)\na,1.299", "N"],
-    ['"id","c","d"\n"a","5",NULL', ""],
-    ['\uFEFF"id","c"\r\n"a","true"\r\n', ""],
-    ["id\nid;c\na;5", "Line 2 seems to name the columns. Remove the text above it."],
-  ];
-  const types = await page.evaluate(async (files) => {
-    const { readCsv } = await import("/import/csv.js");
-    const keyTypes = new Map([["id", "S"], ["price", "N"]]);
-    const typeIn = async (text) => readCsv(text.trimStart(), text.startsWith("\uFEFF"), ["id"], keyTypes, []).columns[1].type;
-    return Promise.all(files.map(([text]) => typeIn(text).catch((error) => error.message)));
-  }, files);
-  assert.deepEqual(types, files.map(([, type]) => type));
 }
 
 async function aShellGetsTheWordsOfACommand(page) {
@@ -246,8 +149,6 @@ module.exports = {
   csvHasNoFormulas,
   streamsAreReadThroughSplitsWithinBounds,
   storageFiguresTellNothingFromZero,
-  importedFilesAreReadExactlyOrRefused,
-  anAmbiguousColumnGetsNoType,
   aShellGetsTheWordsOfACommand,
   anUndoKnowsWhichItemsWouldExpire,
   anUndoLeavesDeletedItemsThatMayExpire,

@@ -264,7 +264,6 @@ async function emptiesATableAndImportsItsDownload() {
     await put(product("tea", 1, 1));
     await click("Import file");
     await choose(name, content);
-    if (name.endsWith("csv")) await page.getByLabel("Type of info").selectOption("M");
     await see("The file has 4 items");
     await click("Import");
     await see(/already has another item with the key .*tea/);
@@ -282,12 +281,8 @@ async function importsManyItemsAndStops() {
   const from = await moment();
   const lines = Array.from({ length: 1001 }, (_, n) => `{"id": "n${n}", "sum": 0.${DIGITS}}\n`).join("");
   await click("Import file");
-  await choose("bad file.jsonl", `${lines}{"id": "last", "shelf": 5}`);
-  await see('Line 1002, item 1002: The key "shelf" must have the type String, not Number.');
-  await see("minidynamo import shop 'bad file.jsonl'");
-  assert.ok(await page.getByRole("button", { name: "Import", exact: true }).isDisabled());
   await choose("odd.csv", "id,price\na,1\nb,n/a");
-  await see("Choose the type of the column price. The cell n/a is no plain number");
+  await see("Choose the type of price");
   assert.ok(await page.getByRole("button", { name: "Import", exact: true }).isDisabled());
   await choose("twice.json", '{"Items": [{"id": "a", "n": 1}, {"n": 1.0, "id": "a"}, {"id": "a", "n": 2}], "NextToken": "x"}');
   await see("Repeated keys lose 1 item in all");

@@ -106,6 +106,20 @@ impl Database {
         Ok(denials)
     }
 
+    /// Fails if the caller can have this need for no item of its table. It clears nothing.
+    pub(crate) fn permit_some_items(&self, call: Call<'_>, need: &Need) -> Result<(), Error> {
+        let visit = call.caller.visit();
+        let Some((visit, judge)) = visit.and_then(|it| Some((it, it.judge(self.now_millis())?)))
+        else {
+            let table = need.table.as_ref().map(TableName::as_str);
+            return self.permit(call, table, need.right);
+        };
+        judge.may_allow_some_items(need).map_err(|denial| {
+            self.note_denial(visit, need, &denial);
+            Error::new(Reason::PermissionDenied, denial.message)
+        })
+    }
+
     /// Judges needs again, on what the operation has found meanwhile. It clears nothing.
     pub(crate) fn confirm(
         &self,

@@ -7,9 +7,11 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
+use ::dynamodb::OperationName;
 use ::dynamodb::access::Right;
-use api::{Error, Reason};
-use environment::Connection;
+use ::dynamodb::permission::Need;
+use api::{Error, Reason, convert};
+use environment::{Connection, Held};
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, Request, Response};
 use tokio::time::Instant;
@@ -25,7 +27,7 @@ use crate::core::access::keyring::Holder;
 use crate::core::database::Database;
 use crate::core::database::call::{Call, Caller};
 use crate::core::responses::Protocol;
-use crate::core::visit::Operation;
+use crate::core::visit::{Operation, Visit};
 use crate::front::dynamodb::controls::Controls;
 
 /// What the generated clients of gRPC take in place of a connection.
@@ -119,17 +121,44 @@ impl InProcess {
             let message = "this server has no controls for tests";
             return Err(Error::new(Reason::InvalidRequest, message));
         };
-        let request = add_sender(connection, headers)(Request::default());
-        let visit = Sender::new(&request).visit(&self.database, Operation::Control(name))?;
-        let call = Call {
-            caller: Caller::Client(&visit),
-            ..Call::trusted(Instant::now())
-        };
+        let visit = self.visit(name, connection, headers)?;
+        let call = call_of(&visit);
         if !mutant!(ConsoleControlsUnchecked) {
             self.database.permit(call, None, Right::Operator)?;
         }
         visit.end(Outcome::Ok);
         Ok(controls)
+    }
+
+    /// An empty reservation of memory for a file of items. Fails unless the client may write to the
+    /// table. Policies still judge each item when it is written.
+    pub fn admit_upload(
+        &self,
+        connection: &Arc<Connection>,
+        headers: &HeaderMap,
+        table: &str,
+    ) -> Result<Held, Error> {
+        let visit = self.visit("read-file", connection, headers)?;
+        let need = Need::of_table(
+            OperationName::BatchWriteItem,
+            convert::table_name("table", table)?,
+        );
+        if !mutant!(UploadUnchecked) {
+            self.database.permit_some_items(call_of(&visit), &need)?;
+        }
+        visit.end(Outcome::Ok);
+        let memory = Arc::clone(&self.database.memory);
+        Ok(Held::new(memory, Arc::clone(connection)))
+    }
+
+    fn visit(
+        &self,
+        name: &'static str,
+        connection: &Arc<Connection>,
+        headers: &HeaderMap,
+    ) -> Result<Visit, Error> {
+        let request = add_sender(connection, headers)(Request::default());
+        Sender::new(&request).visit(&self.database, Operation::Control(name))
     }
 
     fn holder(
@@ -143,6 +172,13 @@ impl InProcess {
             let failed = error.into();
             self.database.count_response(Protocol::Grpc, Some(&failed));
         })
+    }
+}
+
+fn call_of(visit: &Visit) -> Call<'_> {
+    Call {
+        caller: Caller::Client(visit),
+        ..Call::trusted(Instant::now())
     }
 }
 
