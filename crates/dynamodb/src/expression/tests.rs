@@ -317,6 +317,28 @@ fn reserved_words_need_a_substitute() {
 }
 
 #[test]
+fn size_is_a_name_unless_a_parenthesis_follows() {
+    let shirt = item(r#"{"size":{"S":"b"},"a":{"M":{"SIZE":{"N":"1"}}}}"#);
+    for text in ["size = :s", "a.SIZE = :n", "size (size) = :n"] {
+        assert_eq!(
+            condition(text).unwrap().holds(&shirt, &mut 0),
+            Ok(true),
+            "{text}"
+        );
+    }
+    for text in [
+        "SET size = size + :n",
+        "REMOVE a.size, size[0]",
+        "ADD Size :n",
+    ] {
+        assert!(standard().update(text).is_ok(), "{text}");
+    }
+    assert!(standard().projection("size, a.size").is_ok());
+    assert!(standard().key_condition("p = :s AND size > :n").is_ok());
+    assert!(standard().search_condition("size = :s").is_ok());
+}
+
+#[test]
 fn names_and_values_must_be_defined_and_used() {
     let undefined_name = "An expression attribute name used in the document path is not defined; \
                           attribute name: #N";
