@@ -111,7 +111,7 @@ export function askToDelete(kind, name, warning, action) {
   const typed = input({ required: true });
   const content = [...warning, field(`Type ${name} to confirm`, typed)];
   ask({ title: `Delete ${kind} ${name}?`, submit: `Delete ${kind}`, destroys: true }, content, async () => {
-    if (typed.value !== name) throw new Error(`That is not the ${kind}'s name. Nothing was deleted.`);
+    if (typed.value.trim() !== name) throw new Error(`That is not the ${kind}'s name. Nothing was deleted.`);
     await action();
   });
 }

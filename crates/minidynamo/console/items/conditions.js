@@ -1,6 +1,7 @@
 // The conditions of a search, as fields and as a part of an address.
 
 import { h, input, select } from "../dom.js";
+import { fromVisible, visible } from "../exact.js";
 import { OPERATORS } from "./search.js";
 
 /** @typedef {import("./search.js").Condition} Condition */
@@ -40,12 +41,12 @@ export function comparison(label, operators, given) {
   const choices = operators.map((it) => /** @type {[string, string]} */ ([it, OPERATORS[it][0]]));
   const operator = select(choices, given?.operator, { class: "operator", "aria-label": `Operator for ${label}`, disabled: operators.length === 1 });
   const values = ["Value", "Upper bound"].map((text, position) =>
-    input({ "aria-label": `${text} for ${label}`, placeholder: text.toLowerCase(), value: given?.values[position] }),
+    input({ "aria-label": `${text} for ${label}`, placeholder: text.toLowerCase(), value: visible(given?.values[position] ?? "") }),
   );
   const needed = () => OPERATORS[operator.value][1];
   operator.onchange = () => values.forEach((it, position) => (it.hidden = position >= needed()));
   operator.dispatchEvent(new Event("change"));
-  return { elements: [operator, ...values], read: () => ({ operator: operator.value, values: values.slice(0, needed()).map((it) => it.value) }) };
+  return { elements: [operator, ...values], read: () => ({ operator: operator.value, values: values.slice(0, needed()).map((it) => fromVisible(it.value)) }) };
 }
 
 /**
@@ -56,8 +57,8 @@ export function comparison(label, operators, given) {
  * @param {Condition | undefined} given
  */
 export function attributeRow({ name, type }, role, operators, given) {
-  const { elements, read } = comparison(name, operators, given);
-  const label = h("span", { class: "subject" }, h("strong", {}, name), h("span", { class: "hint" }, ` ${role}`));
+  const { elements, read } = comparison(visible(name), operators, given);
+  const label = h("span", { class: "subject" }, h("strong", {}, visible(name)), h("span", { class: "hint" }, ` ${role}`));
   return { element: h("div", { class: "row" }, label, elements), read: () => ({ name, type, ...read() }) };
 }
 

@@ -3,6 +3,7 @@
 import { describeTable, expiryAttribute, may } from "../api.js";
 import { ask, form, toast } from "../dialogs.js";
 import { button, empty, failed, h, input, loading, removeRow, select, show, textarea } from "../dom.js";
+import { BLANKS_HINT, fromVisible, visible } from "../exact.js";
 import { address, go } from "../page.js";
 import { wayBackNotice } from "../tables/recovery.js";
 import { vectorOf } from "../tables/vectors.js";
@@ -13,7 +14,13 @@ import { JSON_FORMS, TYPES, expiryDate, fromText, isSame, keysFirst, parseItem, 
 /** @typedef {import("./values.js").Item} Item */
 /** @typedef {import("./values.js").Value} Value */
 /** @typedef {{element: HTMLElement, read: () => Item}} Editor */
-/** @typedef {{keys: string[], expiry: string, isNew: boolean}} Rules */
+/**
+ * @typedef {object} Rules
+ * @property {string[]} keys The table's key attributes.
+ * @property {Map<string, string>} keyTypes The types of those, and of the indexes' key attributes.
+ * @property {string} expiry
+ * @property {boolean} isNew
+ */
 
 /** An item with more attributes is edited as JSON. */
 const MOST_ROWS = 100;
@@ -25,14 +32,19 @@ export const lastLists = new Map();
  * One attribute in the form.
  * @param {string} name
  * @param {Value} value
- * @param {{isKey: boolean, isFixed: boolean, isExpiry?: boolean}} rules
+ * @param {Rules} rules
  */
-function attributeRow(name, value, { isKey, isFixed, isExpiry }) {
+function attributeRow(name, value, { keys, keyTypes, expiry, isNew }) {
+  const isKey = keys.includes(name);
+  const isFixed = isKey && !isNew;
   const label = name ? preview({ S: name }, 40) : "the new attribute";
-  const nameField = input({ value: name, readonly: isKey || !may("write"), required: true, placeholder: "name", "aria-label": `Name of ${label}` });
+  const nameField = input({ value: visible(name), readonly: isKey || !may("write"), required: true, placeholder: "name", "aria-label": `Name of ${label}` });
   const types = Object.entries(TYPES).map(([type, [text]]) => /** @type {[string, string]} */ ([type, text]));
   const type = select(types, typeOf(value), { disabled: isKey || !may("write"), "aria-label": `Type of ${label}` });
-  const original = toText(value);
+  const currentName = () => fromVisible(nameField.value);
+  // The value of any key is one line, in which each character counts.
+  const isExact = () => keyTypes.has(name) || keyTypes.has(currentName());
+  const original = isExact() ? visible(toText(value)) : toText(value);
   const rows = Math.min(Math.max(original.slice(0, 1000).split("\n").length, Math.ceil(original.length / 80)), 8);
   // Fields change line ends. So what the user has not touched is kept as it was, and only JSON can edit a carriage return.
   const hasReturn = original.includes("\r");
@@ -40,23 +52,33 @@ function attributeRow(name, value, { isKey, isFixed, isExpiry }) {
   const content = h("div", { class: "content" }, text, hasReturn && may("write") && h("p", { class: "hint" }, "This text has carriage returns. Edit it as JSON."));
   const date = content.appendChild(h("p", { class: "hint" }));
   const showDate = () => {
-    const expiry = isExpiry && expiryDate({ [type.value]: text.value });
-    show(date, expiry && `Expiry: ${expiry}`);
+    const time = expiry !== "" && currentName() === expiry && expiryDate({ [type.value]: text.value });
+    show(date, time && `Expiry: ${time}`);
   };
   text.oninput = showDate;
-  const [shownName, shownText] = [nameField.value, text.value];
+  text.onkeydown = (event) => {
+    if (event.key !== "Enter" || event.isComposing || text.readOnly || !isExact()) return;
+    event.preventDefault();
+    text.form?.requestSubmit();
+  };
+  const shownText = text.value;
   type.onchange = () => {
     text.placeholder = TYPES[type.value][1];
     text.disabled = type.value === "NULL";
     showDate();
   };
   type.dispatchEvent(new Event("change"));
+  nameField.onchange = () => {
+    const isExpiry = expiry !== "" && currentName() === expiry;
+    type.value = keyTypes.get(currentName()) ?? (isExpiry ? "N" : type.value);
+    type.dispatchEvent(new Event("change"));
+  };
   const remove = button("Remove", () => removeRow(element), { class: "small", "aria-label": `Remove ${label}` });
   const element = h("div", { class: "attribute" }, nameField, type, content, isKey ? h("span", { class: "hint" }, "key") : may("write") ? remove : h("span"));
   const read = () => {
     const isUntouched = type.value === typeOf(value) && text.value === shownText;
-    const current = nameField.value === shownName ? name : nameField.value;
-    return /** @type {[string, Value]} */ ([current, isUntouched ? value : fromText(type.value, text.value, current)]);
+    const typed = isExact() ? fromVisible(text.value) : text.value;
+    return /** @type {[string, Value]} */ ([currentName(), isUntouched ? value : fromText(type.value, typed, currentName())]);
   };
   return { element, read, nameField };
 }
@@ -66,13 +88,14 @@ function attributeRow(name, value, { isKey, isFixed, isExpiry }) {
  * @param {Rules} rules
  * @returns {Editor}
  */
-function formEditor(item, { keys, expiry, isNew }) {
+function formEditor(item, rules) {
+  const { keys } = rules;
   const names = [...keys.filter((name) => Object.hasOwn(item, name)), ...Object.keys(item).filter((name) => !keys.includes(name)).sort()];
   if (names.length > MOST_ROWS) throw new Error(`An item with more than ${MOST_ROWS} attributes is edited as JSON.`);
-  const rows = names.map((name) => attributeRow(name, item[name], { isKey: keys.includes(name), isFixed: keys.includes(name) && !isNew, isExpiry: name === expiry }));
+  const rows = names.map((name) => attributeRow(name, item[name], rules));
   const list = h("div", { class: "stack" }, rows.map((row) => row.element));
   const add = () => {
-    const row = attributeRow("", { S: "" }, { isKey: false, isFixed: false });
+    const row = attributeRow("", { S: "" }, rules);
     rows.push(row);
     list.append(row.element);
     row.nameField.focus();
@@ -83,7 +106,8 @@ function formEditor(item, { keys, expiry, isNew }) {
     if (twice) throw new Error(`Two attributes have the name "${twice[0]}". Rename or remove one.`);
     return Object.fromEntries(entries);
   };
-  return { element: h("div", { class: "stack" }, list, h("div", {}, may("write") && button("Add attribute", add, { class: "small" }))), read };
+  const adding = may("write") && h("div", { class: "row" }, button("Add attribute", add, { class: "small" }), h("span", { class: "hint" }, BLANKS_HINT));
+  return { element: h("div", { class: "stack" }, list, adding), read };
 }
 
 /**
@@ -151,7 +175,8 @@ export async function itemView(page, name) {
   if (storedKey !== null && !stored) return show(content, empty("There is no such item", "It may have been deleted. ", h("a", { href: list }, "Back to the items")));
 
   const blank = Object.fromEntries(keys.map((it) => [it.name, { [it.type]: it.type === "N" ? "0" : "" }]));
-  const { elements, read, hasEdits } = editor(stored ?? blank, { keys: keys.map((it) => it.name), expiry, isNew: !old });
+  const keyTypes = new Map(table.AttributeDefinitions.map((it) => [it.AttributeName, it.AttributeType]));
+  const { elements, read, hasEdits } = editor(stored ?? blank, { keys: keys.map((it) => it.name), keyTypes, expiry, isNew: !old });
   page.hasEdits = hasEdits;
   const done = (/** @type {string} */ text) => {
     page.hasEdits = () => false;

@@ -1,5 +1,6 @@
 // Values in DynamoDB's JSON, and their texts. Numbers stay strings throughout, so they keep all their digits.
 
+import { quoted, visible } from "../exact.js";
 import { moment } from "../format.js";
 import { MOST_INDENTED, fromPlain, parseJson, tagOf, toList, toPlain, toSet } from "./plain.js";
 
@@ -77,6 +78,23 @@ export function isSame(a, b) {
 }
 
 /**
+ * @param {string} text
+ * @param {number} room
+ */
+function cut(text, room) {
+  return text.length > room ? `${text.slice(0, room)}…` : text;
+}
+
+/**
+ * Like `preview`, but a string always has quotes.
+ * @param {Value} value
+ * @param {number} room
+ */
+export function quotedPreview(value, room) {
+  return typeOf(value) === "S" ? quoted(cut(value.S, room)) : preview(value, room);
+}
+
+/**
  * A short text for a table's cell. It reads only as much of the value as it shows.
  * @param {Value} value
  * @param {number} [room] In characters.
@@ -86,7 +104,7 @@ export function preview(value, room = 80) {
   const type = typeOf(value);
   const content = value[type];
   if (type === "NULL") return "null";
-  if (typeof content !== "object") return String(content).length > room ? `${String(content).slice(0, room)}…` : String(content);
+  if (typeof content !== "object") return visible(cut(String(content), room));
   let text = "";
   for (const name in content) {
     if (text !== "") text += ", ";
@@ -94,10 +112,9 @@ export function preview(value, room = 80) {
       text += "…";
       break;
     }
-    if (type === "M") text += `${name.slice(0, 40)}: `;
+    if (type === "M") text += `${visible(cut(name, 40))}: `;
     const element = type === "M" || type === "L" ? content[name] : { [type[0]]: content[name] };
-    const inner = preview(element, Math.max(room - text.length - 2, 0));
-    text += typeOf(element) === "S" ? `"${inner}"` : inner;
+    text += quotedPreview(element, Math.max(room - text.length - 2, 0));
   }
   return type === "M" ? `{${text}}` : type === "L" ? `[${text}]` : `<<${text}>>`;
 }

@@ -15,7 +15,9 @@ const PROJECTIONS = [["ALL", "All attributes"], ["KEYS_ONLY", "Only the keys"]];
  * @param {string} [value]
  */
 export function nameInput(value = "") {
-  return input({ value, required: true, pattern: "[\\w.\\-]{3,255}", title: "3 to 255 letters, digits, _, - and ." });
+  const name = input({ value, required: true, pattern: "[\\w.\\-]{3,255}", title: "3 to 255 letters, digits, _, - and ." });
+  name.onchange = () => (name.value = name.value.trim());
+  return name;
 }
 
 /**

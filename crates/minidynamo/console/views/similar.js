@@ -89,7 +89,7 @@ function searchForm(table, search) {
   source.dispatchEvent(new Event("change"));
   const choices = h("div", { class: "row" }, field("Vector index", source), field("Vector", vector), field("Results", size));
   return form([choices, list], h("button", { class: "primary" }, "Search"), async () => {
-    const near = { like: vector.value ? undefined : search.like, vector: vector.value };
+    const near = { like: vector.value.trim() ? undefined : search.like, vector: vector.value.trim() };
     go(addressOf(table, { index: indexes[source.selectedIndex], filters: filledIn(rows), size: Number(size.value), ...near }));
   });
 }
