@@ -4,7 +4,7 @@ import { dynamodb } from "../api.js";
 import { button, h, patch, show } from "../dom.js";
 import { count } from "../format.js";
 import { keysOf } from "./requests.js";
-import { fromText } from "./values.js";
+import { attribute, fromText } from "./values.js";
 
 /** @typedef {import("./values.js").Item} Item */
 /** @typedef {{name: string, operator: string, type: string, values: string[]}} Condition */
@@ -43,6 +43,25 @@ function stepsOf(text) {
   const steps = [...`.${text}`.matchAll(/\.(?:"([^"]+)"|([^."[\]]+))((?:\[\d+\])*)/gy)];
   if (steps.map(([all]) => all).join("") !== `.${text}`) return [];
   return steps.map(([, quoted, bare, positions]) => ({ name: quoted ?? bare, positions }));
+}
+
+/**
+ * The values that the items have under a name, or at the path that it spells.
+ * @param {Item[]} items
+ * @param {string} text
+ */
+export function valuesAt(items, text) {
+  const steps = stepsOf(text);
+  const atPath = (/** @type {Item} */ item) => {
+    /** @type {import("./values.js").Value | undefined} */
+    let value = steps.length > 0 ? { M: item } : undefined;
+    for (const { name, positions } of steps) {
+      value = attribute(value?.M ?? {}, name);
+      for (const position of positions.match(/\d+/g) ?? []) value = value?.L?.[position];
+    }
+    return value;
+  };
+  return items.flatMap((item) => attribute(item, text) ?? atPath(item) ?? []);
 }
 
 /**

@@ -4,6 +4,7 @@ import { describeTable, expiryAttribute, indexesOf, may } from "../api.js";
 import { areIndexesHeld, heldNotice } from "../controls.js";
 import { form, toast } from "../dialogs.js";
 import { button, empty, field, h, input, loading, removeRow, select, show } from "../dom.js";
+import { BLANKS_HINT, fromVisible, visible } from "../exact.js";
 import { count, number, sentence } from "../format.js";
 import { importFile } from "../import/dialog.js";
 import { showCode } from "../items/code.js";
@@ -11,7 +12,8 @@ import { FILTER_TYPES, attributeRow, comparison, conditionsOf, conditionsText, f
 import { lastLists } from "../items/editor.js";
 import { itemGrid } from "../items/grid.js";
 import { keyNames, keyOf, keysOf } from "../items/requests.js";
-import { OPERATORS, callOf, readOn, sourceOf } from "../items/search.js";
+import { readSample, typesOf } from "../items/sample.js";
+import { OPERATORS, callOf, readOn, sourceOf, valuesAt } from "../items/search.js";
 import { TYPES, parseItem } from "../items/values.js";
 import { address, go } from "../page.js";
 import { emptyTable } from "../tables/emptying.js";
@@ -59,14 +61,34 @@ function keyRow(key, given) {
   return attributeRow(key, key.isSort ? "sort key" : "partition key", Object.keys(OPERATORS).slice(0, key.isSort ? 7 : 1), given);
 }
 
-/** @param {Condition} [given] */
-function filterRow(given) {
-  const name = input({ class: "subject", required: true, placeholder: "name, or a.path[0]", "aria-label": "Attribute to filter", value: given?.name });
-  const type = select(FILTER_TYPES.map((it) => [it, TYPES[it][0]]), given?.type, { "aria-label": "Type for the filter" });
-  const { elements, read } = comparison("the filter", Object.keys(OPERATORS), given);
-  const element = h("div", { class: "row" }, name, elements, type);
+/**
+ * The type that most of the sample's items have for a filter. That of a set is the type of its members.
+ * @param {import("../items/sample.js").Sample} sample
+ * @param {string} name
+ */
+async function usualType(sample, name) {
+  const types = typesOf(valuesAt(await sample, name)).map(({ type }) => type.replace(/^(.)S$/, "$1"));
+  return types.find((type) => FILTER_TYPES.includes(type)) ?? "S";
+}
+
+/**
+ * @param {() => import("../items/sample.js").Sample} sample
+ * @param {Condition} [given]
+ */
+function filterRow(sample, given) {
+  const name = input({ class: "subject", required: true, placeholder: "name, or a.path[0]", "aria-label": "Attribute to filter", value: visible(given?.name ?? "") });
+  const types = FILTER_TYPES.map((it) => /** @type {[string, string]} */ ([it, TYPES[it][0]]));
+  const type = select([["", "Type of the items"], ...types], given?.type, { "aria-label": "Type for the filter" });
+  // The type in the address belongs to the attribute in the address.
+  if (given) name.oninput = () => (type.value = "");
+  const compared = comparison("the filter", Object.keys(OPERATORS), given);
+  const element = h("div", { class: "row" }, name, compared.elements, type);
   element.append(button("Remove", () => removeRow(element), { class: "small" }));
-  return { element, name, read: () => ({ name: name.value, type: type.value, ...read() }) };
+  const read = async () => {
+    const path = fromVisible(name.value);
+    return { name: path, ...compared.read(), type: type.value || (await usualType(sample(), path)) };
+  };
+  return { element, name, read };
 }
 
 /**
@@ -77,7 +99,8 @@ function searchForm(table, search) {
   const indexes = indexesOf(table).map((it) => /** @type {[string, string]} */ ([it.IndexName, `Index ${it.IndexName}`]));
   const source = select([["", "The table"], ...indexes], search.index);
   const order = select([["", "Ascending"], ["descending", "Descending"]], search.descending ? "descending" : "");
-  const filters = search.filters.map(filterRow);
+  const sample = () => readSample(table.TableName);
+  const filters = search.filters.map((given) => filterRow(sample, given));
   const [keyList, filterList] = [h("div", { class: "stack" }), h("div", { class: "stack" }, filters.map((row) => row.element))];
   /** @type {ReturnType<typeof keyRow>[]} */
   let keys = [];
@@ -87,22 +110,22 @@ function searchForm(table, search) {
   };
   source.dispatchEvent(new Event("change"));
   const addFilter = () => {
-    const row = filterRow();
+    const row = filterRow(sample);
     filters.push(row);
     filterList.append(row.element);
     row.name.focus();
   };
-  const read = () => {
+  const read = async () => {
     const given = filledIn(keys);
-    const kept = filters.filter((row) => filterList.contains(row.element)).map((row) => row.read());
+    const kept = await Promise.all(filters.filter((row) => filterList.contains(row.element)).map((row) => row.read()));
     const partition = keysOf(table, source.value).filter((key) => !key.isSort);
     // A query needs the whole partition key. A scan takes the keys as filters.
     if (!partition.every((key) => given.some((it) => it.name === key.name))) kept.push(...given.splice(0));
     return { index: source.value, keys: given, filters: kept, descending: order.value !== "" };
   };
-  const asCode = () => {
+  const asCode = async () => {
     try {
-      showCode(callOf(table, read()));
+      showCode(callOf(table, await read()));
     } catch (error) {
       toast(error instanceof Error ? error.message : String(error));
     }
@@ -116,7 +139,8 @@ function searchForm(table, search) {
   ];
   const choices = h("div", { class: "row" }, field("Read from", source), field("Order of a query", order));
   return form([h("div", { class: "halves" }, choices, keyList), filterList], buttons, async () => {
-    go(addressOf(table.TableName, { ...read(), size: search.size, ...FIRST_PAGE }));
+    const wanted = await read();
+    if (keyList.isConnected) go(addressOf(table.TableName, { ...wanted, size: search.size, ...FIRST_PAGE }));
   });
 }
 
@@ -215,6 +239,6 @@ function nothing(search, read, next, isHeld) {
   if (next) return empty(`None of the next ${count(read, "item")} matches`, "Choose Next to read on.");
   if (search.after) return empty("No more items", "This is the end.");
   if (isHeld) return empty("Nothing found in the held index", "The table may have newer items.");
-  if (search.keys.length + search.filters.length > 0) return empty("No item matches", "Change the search. A filter's type must be that of the attribute.");
+  if (search.keys.length + search.filters.length > 0) return empty("No item matches", `Change the search. A filter's type must be that of the attribute. ${BLANKS_HINT}`);
   return empty("No items yet", may("write") && "Create one, or import a file.");
 }
