@@ -3,7 +3,10 @@
 import { dynamodb } from "../api.js";
 import { ask, toast } from "../dialogs.js";
 import { field, h, input, select } from "../dom.js";
+import { visible } from "../exact.js";
 import { count } from "../format.js";
+import { readSample } from "../items/sample.js";
+import { expiryField } from "./attributes.js";
 import { wayBackNotice } from "./recovery.js";
 
 /** @typedef {import("../api.js").Table} Table */
@@ -56,14 +59,16 @@ export function changeStream({ TableName, StreamSpecification }, changed) {
  * @param {() => void} changed
  */
 export function changeExpiry({ TableName }, current, changed) {
-  const on = current === "";
-  const name = input({ required: true, maxlength: 255, placeholder: "such as expires" });
-  const warning = "The table deletes items in which this time has passed, also existing ones.";
-  const content = on
-    ? [field("Attribute with the expiry, in seconds since 1970", name), h("p", {}, warning), wayBackNotice(TableName, "expiry")]
-    : [h("p", {}, "Items will stay after the time in ", h("code", {}, current), ".")];
-  const request = () => dynamodb("UpdateTimeToLive", { TableName, TimeToLiveSpecification: { Enabled: on, AttributeName: current || name.value } });
-  askToTurn({ setting: "the time to live", on, destroys: on }, content, request, changed);
+  const setting = "the time to live";
+  /** @type {(Enabled: boolean, AttributeName: string) => Promise<unknown>} */
+  const update = (Enabled, AttributeName) => dynamodb("UpdateTimeToLive", { TableName, TimeToLiveSpecification: { Enabled, AttributeName } });
+  if (current !== "") {
+    const effect = h("p", {}, "Items will stay after the time in ", h("code", {}, visible(current)), ".");
+    return askToTurn({ setting, on: false, destroys: false }, [effect], () => update(false, current), changed);
+  }
+  const name = expiryField(readSample(TableName));
+  const warning = h("p", {}, "The table deletes items in which this time has passed, also existing ones.");
+  askToTurn({ setting, on: true, destroys: true }, [name.element, warning, wayBackNotice(TableName, "expiry")], () => update(true, name.read()), changed);
 }
 
 /**

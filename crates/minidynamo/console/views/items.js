@@ -5,7 +5,7 @@ import { areIndexesHeld, heldNotice } from "../controls.js";
 import { form, toast } from "../dialogs.js";
 import { button, empty, field, h, input, loading, removeRow, select, show } from "../dom.js";
 import { BLANKS_HINT, fromVisible, visible } from "../exact.js";
-import { count, number, sentence } from "../format.js";
+import { count, number } from "../format.js";
 import { importFile } from "../import/dialog.js";
 import { showCode } from "../items/code.js";
 import { FILTER_TYPES, attributeRow, comparison, conditionsOf, conditionsText, filledIn } from "../items/conditions.js";
@@ -17,6 +17,7 @@ import { OPERATORS, callOf, readOn, sourceOf, valuesAt } from "../items/search.j
 import { TYPES, parseItem } from "../items/values.js";
 import { address, go } from "../page.js";
 import { emptyTable } from "../tables/emptying.js";
+import { withTable } from "../tables/presence.js";
 
 /** @typedef {import("../items/search.js").Condition} Condition */
 /** @typedef {import("../items/search.js").Search & {after: string, size: number, page: number, from: number}} Search `from` is the position of the page's first item, or 0 if that is not known. */
@@ -150,15 +151,9 @@ function searchForm(table, search) {
  */
 function writeActions(page, name) {
   const reload = () => page.isOpen && go(page.hash);
-  // The dialogs need the table's present size and indexes.
-  const opener = (/** @type {(table: import("../api.js").Table, changed: () => void) => unknown} */ open) => () =>
-    describeTable(name).then(
-      (table) => page.isOpen && !document.querySelector("dialog") && open(table, reload),
-      (error) => toast(sentence(error)),
-    );
   return [
-    button("Empty table", opener(emptyTable), { class: "destroys" }),
-    button("Import file", opener(importFile)),
+    button("Empty table", withTable(page, name, (table) => emptyTable(table, reload)), { class: "destroys" }),
+    button("Import file", withTable(page, name, (table) => importFile(table, reload))),
     button("Create item", () => go(address(["tables", name, "item"])), { class: "primary" }),
   ];
 }

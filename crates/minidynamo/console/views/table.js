@@ -3,12 +3,15 @@
 import { about, allIndexesOf, call, describeTable, dynamodb, expiryAttribute, indexesOf, keyType, may } from "../api.js";
 import { areIndexesHeld } from "../controls.js";
 import { badge, button, card, dataTable, empty, h, loading, patch } from "../dom.js";
+import { visible } from "../exact.js";
 import { bytes, capacityUnits, count, moment, number } from "../format.js";
 import { address } from "../page.js";
 import { backupList, createBackup, mayBackUp } from "../tables/backups.js";
-import { addIndex, addVectorIndex, deleteTable } from "../tables/forms.js";
+import { deleteTable } from "../tables/forms.js";
 import { historyList } from "../tables/histories.js";
+import { addIndex, addVectorIndex, deleteIndex, isOnDemand } from "../tables/indexes.js";
 import { ShardMap } from "../tables/map.js";
+import { withTable } from "../tables/presence.js";
 import { readRecovery } from "../tables/recovery.js";
 import { STREAM_VIEWS, changeExpiry, changeProtection, changeRecovery, changeStream, turnOffRecovery } from "../tables/settings.js";
 import { DISTANCES, schemaOf } from "../tables/vectors.js";
@@ -30,12 +33,7 @@ function keys(table, schema, role) {
  * @param {string[]} names
  */
 function withTypes(table, names) {
-  return names.map((name) => `${name} (${keyType(table, name)})`).join(", ") || "–";
-}
-
-/** @param {Table} table */
-function isOnDemand(table) {
-  return table.BillingModeSummary?.BillingMode === "PAY_PER_REQUEST";
+  return names.map((name) => `${visible(name)} (${keyType(table, name)})`).join(", ") || "–";
 }
 
 /**
@@ -107,7 +105,7 @@ function definition(table, { expiry, recoveryDays, tags }, changed) {
     Capacity: capacity(table, table),
     Created: moment(table.CreationDateTime),
     Stream: changeable(stream?.StreamEnabled ? STREAM_VIEWS[stream.StreamViewType] : "off", "the stream", () => changeStream(table, changed)),
-    "Time to live": typeof expiry === "string" ? changeable(expiry || "off", "the time to live", () => changeExpiry(table, expiry, changed)) : unknown(expiry),
+    "Time to live": typeof expiry === "string" ? changeable(visible(expiry) || "off", "the time to live", () => changeExpiry(table, expiry, changed)) : unknown(expiry),
     "Deletion protection": changeable(table.DeletionProtectionEnabled ? "on" : "off", "deletion protection", () => changeProtection(table, changed)),
     "Point-in-time recovery": typeof recoveryDays === "number" ? recoverySetting(table.TableName, recoveryDays, changed) : unknown(recoveryDays),
     Tags: tags ?? unknown(tags),
@@ -122,12 +120,29 @@ function definition(table, { expiry, recoveryDays, tags }, changed) {
 }
 
 /**
+ * A table of indexes. An admin can delete each, except a local one.
+ * @param {{label: string, columns: (string | {number: string})[], table: Table, changed: () => void}} list
+ * @param {{index: import("../api.js").Index | import("../api.js").VectorIndex, facts: import("../dom.js").Child[]}[]} rows
+ */
+function indexTable({ label, columns, table, changed }, rows) {
+  if (rows.length === 0) return false;
+  if (!may("admin")) return dataTable(label, columns, rows.map((row) => row.facts));
+  const action = (/** @type {{IndexName: string, IndexStatus?: string}} */ { IndexName: name, IndexStatus: status }) => {
+    const isLocal = table.LocalSecondaryIndexes?.some((it) => it.IndexName === name);
+    const attributes = { class: "small destroys", disabled: status === "DELETING", "aria-label": `Delete the index ${name}` };
+    return h("div", { class: "actions" }, !isLocal && button("Delete", () => deleteIndex(table, name, changed), attributes));
+  };
+  return dataTable(label, [...columns, { number: "Actions" }], rows.map((row) => [...row.facts, action(row.index)]));
+}
+
+/**
  * @param {Table} table
  * @param {boolean} areHeld
+ * @param {() => void} changed
  */
-function indexes(table, areHeld) {
+function indexes(table, areHeld, changed) {
   const isLocal = (/** @type {import("../api.js").Index} */ index) => table.LocalSecondaryIndexes?.includes(index);
-  const rows = indexesOf(table).map((index) => [
+  const facts = (/** @type {import("../api.js").Index} */ index) => [
     h("a", { href: address(["tables", table.TableName, "items"], { index: index.IndexName }) }, index.IndexName),
     isLocal(index) ? "local" : "global",
     statusBadge(index.IndexStatus ?? "ACTIVE", areHeld && !isLocal(index)),
@@ -136,27 +151,29 @@ function indexes(table, areHeld) {
     index.Projection.ProjectionType,
     isLocal(index) ? "the table's" : capacity(table, index),
     number(index.ItemCount),
-  ]);
-  return rows.length > 0 && dataTable("Indexes", ["Name", "Kind", "State", "Partition key", "Sort key", "Projection", "Capacity", { number: "Items" }], rows);
+  ];
+  const columns = ["Name", "Kind", "State", "Partition key", "Sort key", "Projection", "Capacity", { number: "Items" }];
+  return indexTable({ label: "Indexes", columns, table, changed }, indexesOf(table).map((index) => ({ index, facts: facts(index) })));
 }
 
 /**
  * @param {Table} table
  * @param {boolean} areHeld
+ * @param {() => void} changed
  */
-function vectorIndexes(table, areHeld) {
-  const rows = (table.VectorIndexes ?? []).map((index) => [
+function vectorIndexes(table, areHeld, changed) {
+  const facts = (/** @type {import("../api.js").VectorIndex} */ index) => [
     h("a", { href: address(["tables", table.TableName, "similar"], { index: index.IndexName }) }, index.IndexName),
     statusBadge(index.IndexStatus ?? "ACTIVE", areHeld),
-    `${index.VectorAttribute.AttributeName} (${count(index.Dimensions, "dimension")})`,
+    `${visible(index.VectorAttribute.AttributeName)} (${count(index.Dimensions, "dimension")})`,
     DISTANCES[index.DistanceFunction],
     withTypes(table, schemaOf(index, "HASH")),
     withTypes(table, schemaOf(index, "INLINE_FILTER")),
     index.Projection.ProjectionType,
     number(index.ItemCount),
-  ]);
+  ];
   const columns = ["Vector index", "State", "Vector", "Score", "Partition key", "Filters", "Projection", { number: "Items" }];
-  return rows.length > 0 && dataTable("Vector indexes", columns, rows);
+  return indexTable({ label: "Vector indexes", columns, table, changed }, (table.VectorIndexes ?? []).map((index) => ({ index, facts: facts(index) })));
 }
 
 /**
@@ -173,6 +190,10 @@ export function tableView(page, name) {
     histories.refresh();
   };
   let [shards, more] = [0, {}];
+  const additions = [
+    button("Add index", withTable(page, name, (table) => addIndex(table, refresh))),
+    button("Add vector index", withTable(page, name, (table) => addVectorIndex(table, refresh))),
+  ];
   page.tableTitle(name, "Details", may("admin") && button("Delete table", () => deleteTable(name), { class: "destroys" }));
   page.root.append(
     errors,
@@ -181,7 +202,7 @@ export function tableView(page, name) {
       { class: "stack live" },
       card("Definition", null, facts),
       card("Shards", map.controls, mapErrors, map.element),
-      card("Indexes", may("admin") && [button("Add index", () => addIndex(name, refresh)), button("Add vector index", () => addVectorIndex(name, refresh))], indexList),
+      card("Indexes", may("admin") && additions, indexList),
       card("Histories", null, histories.element),
       card("Backups", mayBackUp() && button("Create backup", () => createBackup([name], backups.refresh)), backups.element),
     ),
@@ -190,7 +211,7 @@ export function tableView(page, name) {
     const [table, areHeld] = await Promise.all([describeTable(name), areIndexesHeld()]);
     patch(facts, definition(table, more, changed));
     const none = allIndexesOf(table).length === 0 && empty("No indexes", may("admin") && "Add one to query by other attributes, or to find similar items.");
-    patch(indexList, none, indexes(table, areHeld), vectorIndexes(table, areHeld));
+    patch(indexList, none, indexes(table, areHeld, refresh), vectorIndexes(table, areHeld, refresh));
     more = await settings(table);
     patch(facts, definition(table, more, changed));
     const isBusy = table.TableStatus !== "ACTIVE" || allIndexesOf(table).some((index) => (index.IndexStatus ?? "ACTIVE") !== "ACTIVE");
