@@ -1,11 +1,12 @@
 // Creates and deletes tables.
 
 import { dynamodb } from "../api.js";
-import { ask, askToDelete, toast } from "../dialogs.js";
-import { field, h, input } from "../dom.js";
+import { ask, askToDelete, tell, toast } from "../dialogs.js";
+import { button, field, h, input } from "../dom.js";
 import { address, go } from "../page.js";
 import { keyFields } from "./attributes.js";
 import { wayBackNotice } from "./recovery.js";
+import { changeProtection } from "./settings.js";
 
 /**
  * A field for the name of a table, an index or a backup.
@@ -35,8 +36,21 @@ export function createTable() {
   });
 }
 
-/** @param {string} name */
-export function deleteTable(name) {
+/**
+ * @param {import("../api.js").Table} table
+ * @param {() => void} changed Called if the user turns the table's protection off.
+ */
+export function deleteTable(table, changed) {
+  const name = table.TableName;
+  if (table.DeletionProtectionEnabled) {
+    const turnOff = () => {
+      dialog.close();
+      changeProtection(table, changed);
+    };
+    const reason = h("p", {}, "Nobody can delete it while its deletion protection is on.");
+    const dialog = tell(`The table ${name} is protected`, [reason, h("div", {}, button("Change deletion protection", turnOff))]);
+    return;
+  }
   const warning = [h("p", {}, "This deletes all of its items and indexes. Its backups stay."), wayBackNotice(name, "table")];
   askToDelete("table", name, warning, async () => {
     await dynamodb("DeleteTable", { TableName: name });

@@ -194,7 +194,7 @@ export function tableView(page, name) {
     button("Add index", withTable(page, name, (table) => addIndex(table, refresh))),
     button("Add vector index", withTable(page, name, (table) => addVectorIndex(table, refresh))),
   ];
-  page.tableTitle(name, "Details", may("admin") && button("Delete table", () => deleteTable(name), { class: "destroys" }));
+  page.tableTitle(name, "Details", may("admin") && button("Delete table", withTable(page, name, (table) => deleteTable(table, changed)), { class: "destroys" }));
   page.root.append(
     errors,
     h(
