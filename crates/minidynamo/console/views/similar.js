@@ -20,8 +20,8 @@ import { DISTANCES, schemaOf, vectorOf } from "../tables/vectors.js";
 /** @typedef {import("../items/search.js").Condition} Condition */
 /** @typedef {{index: VectorIndex, like?: Item, vector: string, filters: Condition[], size: number}} Search */
 
-const MOST_RESULTS = 100;
-const SIZES = [10, 25, 50, MOST_RESULTS];
+/** The router returns at most 100 items, and one of them may be the item that the others are like. */
+const SIZES = [10, 25, 50, 99];
 
 /**
  * @param {Table} table
@@ -49,7 +49,7 @@ async function searchOf(table, parameters) {
     const value = like && attribute(like, hash);
     if (value && !filters.some((it) => it.name === hash)) filters.push({ name: hash, operator: "EQ", type: keyType(table, hash), values: [toText(value)] });
   }
-  const size = SIZES.find((it) => String(it) === parameters.get("size")) ?? SIZES[0];
+  const size = SIZES.findLast((it) => it <= Number(parameters.get("size"))) ?? SIZES[0];
   return { index, like, filters, size, vector: parameters.get("vector") ?? "" };
 }
 
@@ -108,7 +108,7 @@ async function nearest(table, { index, like, vector, filters, size }) {
     TableName: table.TableName,
     IndexName: index.IndexName,
     SearchVector,
-    TopK: Math.min(size + 1, MOST_RESULTS),
+    TopK: size + 1,
     SearchConditionExpression: FilterExpression,
     ...placeholders,
   });
