@@ -5,6 +5,7 @@ import { ask, form, toast } from "../dialogs.js";
 import { button, empty, failed, h, input, loading, removeRow, select, show, textarea } from "../dom.js";
 import { BLANKS_HINT, fromVisible, visible } from "../exact.js";
 import { address, go } from "../page.js";
+import { whileTableExists } from "../tables/presence.js";
 import { wayBackNotice } from "../tables/recovery.js";
 import { vectorOf } from "../tables/vectors.js";
 import { switcher } from "./grid.js";
@@ -160,7 +161,7 @@ function editor(item, rules) {
  * @param {import("../page.js").Page} page
  * @param {string} name
  */
-export async function itemView(page, name) {
+async function showItem(page, name) {
   const content = h("div", { class: "card" }, loading("the item"));
   const list = lastLists.get(name) ?? address(["tables", name, "items"]);
   page.tableTitle(name, "Items");
@@ -206,3 +207,5 @@ export async function itemView(page, name) {
   const hint = stored && !old && h("p", { class: "notice first" }, "This is a duplicate. Give it a key of its own. Saving never overwrites an existing item.");
   return show(content, hint, form(elements, buttons, save));
 }
+
+export const itemView = whileTableExists(showItem);

@@ -17,7 +17,7 @@ import { OPERATORS, callOf, readOn, sourceOf, valuesAt } from "../items/search.j
 import { TYPES, parseItem } from "../items/values.js";
 import { address, go } from "../page.js";
 import { emptyTable } from "../tables/emptying.js";
-import { withTable } from "../tables/presence.js";
+import { whileTableExists, withTable } from "../tables/presence.js";
 
 /** @typedef {import("../items/search.js").Condition} Condition */
 /** @typedef {import("../items/search.js").Search & {after: string, size: number, page: number, from: number}} Search `from` is the position of the page's first item, or 0 if that is not known. */
@@ -162,7 +162,7 @@ function writeActions(page, name) {
  * @param {import("../page.js").Page} page
  * @param {string} name
  */
-export async function itemsView(page, name) {
+async function showItems(page, name) {
   const results = h("div", { class: "card" }, loading("the items"));
   page.tableTitle(name, "Items", may("write") && writeActions(page, name));
   page.root.append(results);
@@ -237,3 +237,5 @@ function nothing(search, read, next, isHeld) {
   if (search.keys.length + search.filters.length > 0) return empty("No item matches", `Change the search. A filter's type must be that of the attribute. ${BLANKS_HINT}`);
   return empty("No items yet", may("write") && "Create one, or import a file.");
 }
+
+export const itemsView = whileTableExists(showItems);

@@ -12,6 +12,7 @@ import { getItem, keyNames, keyOf } from "../items/requests.js";
 import { expressions } from "../items/search.js";
 import { attribute, fromText, isSame, parseItem, preview, toText } from "../items/values.js";
 import { address, go } from "../page.js";
+import { whileTableExists } from "../tables/presence.js";
 import { DISTANCES, schemaOf, vectorOf } from "../tables/vectors.js";
 
 /** @typedef {import("../api.js").Table} Table */
@@ -119,7 +120,7 @@ async function nearest(table, { index, like, vector, filters, size }) {
  * @param {import("../page.js").Page} page
  * @param {string} name
  */
-export async function similarView(page, name) {
+async function showSimilar(page, name) {
   const results = h("div", { class: "card" }, loading("the nearest items"));
   page.tableTitle(name, "Items");
   page.root.append(results);
@@ -143,3 +144,5 @@ export async function similarView(page, name) {
   };
   return show(results, itemGrid(hits.map((it) => it.Item), `${count(hits.length, "item")}, the nearest first`, { table: name, keys, expiry, link, ranking, stored: { table } }));
 }
+
+export const similarView = whileTableExists(showSimilar);

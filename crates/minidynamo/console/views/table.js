@@ -11,7 +11,7 @@ import { deleteTable } from "../tables/forms.js";
 import { historyList } from "../tables/histories.js";
 import { addIndex, addVectorIndex, deleteIndex, isOnDemand } from "../tables/indexes.js";
 import { ShardMap } from "../tables/map.js";
-import { withTable } from "../tables/presence.js";
+import { whileTableExists, withTable } from "../tables/presence.js";
 import { readRecovery } from "../tables/recovery.js";
 import { STREAM_VIEWS, changeExpiry, changeProtection, changeRecovery, changeStream, turnOffRecovery } from "../tables/settings.js";
 import { DISTANCES, schemaOf } from "../tables/vectors.js";
@@ -180,7 +180,7 @@ function vectorIndexes(table, areHeld, changed) {
  * @param {import("../page.js").Page} page
  * @param {string} name
  */
-export function tableView(page, name) {
+function showTable(page, name) {
   const [errors, mapErrors] = [h("div"), h("div")];
   const [facts, indexList] = [h("div", { class: "stack" }, loading("the definition")), h("div", { class: "stack" })];
   const map = new ShardMap();
@@ -227,3 +227,5 @@ export function tableView(page, name) {
     return Math.max(400, 0.75 * shards + 10 * nodes.size);
   });
 }
+
+export const tableView = whileTableExists(showTable);
