@@ -50,6 +50,39 @@ export function backupName(prefix) {
   return `${prefix}-${new Date().toISOString().slice(0, 19).replace(/[T:]/g, "-")}`;
 }
 
+/**
+ * The name for a backup of the items that an unfinished emptying has left.
+ * @param {string} full The name of the backup from before that emptying.
+ * @param {number} position From 1.
+ */
+export function restName(full, position) {
+  return `${full}-rest-${position}`;
+}
+
+/**
+ * The inverse of `restName`.
+ * @param {string} name
+ * @returns {string | undefined}
+ */
+export function fullBackupOf(name) {
+  return /^(before-emptying-[\d-]+)-rest-\d+$/.exec(name)?.[1];
+}
+
+/**
+ * Moves the backups of a rest below the one that has all items.
+ * @param {Backup[]} backups The newest first.
+ */
+function fullOnesFirst(backups) {
+  const groups = Map.groupBy(backups, (it) => backups.find((full) => full.TableId === it.TableId && full.BackupName === fullBackupOf(it.BackupName)) ?? it);
+  return [...groups].flatMap(([full, group]) => [full, ...group.filter((it) => it !== full)]);
+}
+
+/** @param {string} name */
+function restRemark(name) {
+  const full = fullBackupOf(name);
+  return full && `It has only what an unfinished emptying has left, and later writes. The items from before are in ${full}.`;
+}
+
 export function mayBackUp() {
   return about.backup_store && may("admin");
 }
@@ -73,7 +106,8 @@ export function createBackup(tables, changed) {
 function restore({ BackupArn, BackupName, TableName }) {
   const name = nameInput(`${TableName}-restored`);
   const hint = h("p", { class: "hint" }, RESTORE_HINT);
-  ask({ title: `Restore ${BackupName}`, submit: "Restore" }, [field("Name of the new table", name), hint], async () => {
+  const remark = restRemark(BackupName);
+  ask({ title: `Restore ${BackupName}`, submit: "Restore" }, [remark && h("p", { class: "notice warning" }, remark), field("Name of the new table", name), hint], async () => {
     await dynamodb("RestoreTableFromBackup", { BackupArn, ...restoreTarget(TableName, name.value) });
     toast(`Began to restore ${name.value}.`);
     go(address(["tables", name.value]));
@@ -92,8 +126,9 @@ function row(backup, changed) {
       toast(`Deleted the backup ${name}.`);
       changed();
     });
+  const remark = restRemark(name);
   const facts = [
-    name,
+    [name, remark && h("p", { class: "hint remark" }, remark)],
     backup.TableName,
     badge(status.toLowerCase(), status === "AVAILABLE" ? "good" : status === "FAILED" ? "bad" : "warning"),
     h("span", { title: moment(time) }, age(time)),
@@ -128,7 +163,7 @@ export function backupList(page, table) {
     patch(
       list,
       backups.length > 0
-        ? dataTable("Backups", columns, backups.slice(0, most).map((backup) => row(backup, refresh)))
+        ? dataTable("Backups", columns, fullOnesFirst(backups).slice(0, most).map((backup) => row(backup, refresh)))
         : empty("No backups yet", advice),
       backups.length > most && button("Show older ones", showMore),
     );

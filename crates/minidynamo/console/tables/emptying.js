@@ -1,41 +1,20 @@
 // Deletes all items of a table one by one, so the table keeps its id, indexes, stream and settings.
 
-import { about, dynamodb, may } from "../api.js";
+import { dynamodb, may } from "../api.js";
 import { ask, tell, toast } from "../dialogs.js";
-import { checkbox, field, h, input, patch } from "../dom.js";
+import { field, h, input, patch } from "../dom.js";
 import { count, number, sentence } from "../format.js";
 import { writeAll } from "../items/batches.js";
 import { keyNames } from "../items/requests.js";
 import { commandBlock, commandLine } from "../shell.js";
-import { sleep, withRetries } from "../work.js";
-import { backupName } from "./backups.js";
-import { wayBackNotice } from "./recovery.js";
+import { withRetries } from "../work.js";
+import { Safeguard } from "./safeguard.js";
+import { markFinished } from "./unfinished.js";
 
 /** @typedef {import("../api.js").Table} Table */
 
 const MOST_ITEMS = 100_000;
 const KEYS_IN_A_PAGE = 1000;
-
-/**
- * Makes a backup, and waits until it can be restored.
- * @param {Table} table
- * @param {AbortSignal} stop
- * @param {HTMLElement} progress
- * @returns {Promise<string>} Its name.
- */
-async function backUp({ TableName }, stop, progress) {
-  const BackupName = backupName("before-emptying");
-  patch(progress, `Waiting for the backup ${BackupName}…`);
-  let details = (await dynamodb("CreateBackup", { TableName, BackupName })).BackupDetails;
-  const { BackupArn } = details;
-  while (details.BackupStatus === "CREATING") {
-    await sleep(300);
-    if (stop.aborted) throw new Error(`Stopped. The backup ${BackupName} goes on.`);
-    details = (await withRetries(() => dynamodb("DescribeBackup", { BackupArn }), stop)).BackupDescription.BackupDetails;
-  }
-  if (details.BackupStatus !== "AVAILABLE") throw new Error(`The backup can't be restored: ${details.FailureMessage ?? details.BackupStatus}`);
-  return BackupName;
-}
 
 /**
  * The keys of all items, in pages that are not empty.
@@ -54,6 +33,14 @@ async function* keyPages(table, stop) {
 }
 
 /**
+ * @param {Table} table
+ * @param {AbortSignal} stop
+ */
+async function isEmpty(table, stop) {
+  return (await keyPages(table, stop).next()).done;
+}
+
+/**
  * Goes through the table once, because clients could keep it from ever being empty. Fails unless it is empty afterwards.
  * @param {Table} table
  * @param {AbortSignal} stop
@@ -66,16 +53,38 @@ async function deleteAll(table, stop, progress) {
     deleted += items;
     patch(progress, `Deleted ${number(deleted)} of about ${number(Math.max(table.ItemCount, deleted))}…`);
   };
-  let isEmpty;
+  let isDone;
   try {
     advance(0);
     for await (const keys of keyPages(table, stop)) await writeAll(table, keys.map((Key) => ({ DeleteRequest: { Key } })), stop, advance);
-    isEmpty = (await keyPages(table, stop).next()).done;
+    isDone = await isEmpty(table, stop);
   } catch (error) {
     throw new Error(`${sentence(error)} Deleted at least ${count(deleted, "item")}. The table may still have others.`, { cause: error });
   }
-  if (!isEmpty) throw new Error(`Deleted ${count(deleted, "item")}, but the table is not empty, because clients have written to it meanwhile.`);
+  if (!isDone) throw new Error(`Deleted ${count(deleted, "item")}, but the table is not empty, because clients have written to it meanwhile.`);
   return deleted;
+}
+
+/**
+ * @param {Table} table
+ * @param {Safeguard} safeguard
+ * @param {AbortSignal} stop
+ * @param {HTMLElement} progress
+ * @returns {Promise<string>} What to tell the user.
+ */
+async function attempt(table, safeguard, stop, progress) {
+  let hasItems, backup;
+  try {
+    hasItems = !(await isEmpty(table, stop));
+    backup = await safeguard.prepare(hasItems, stop, progress);
+  } catch (error) {
+    throw new Error(`${sentence(error)} Nothing was deleted.`, { cause: error });
+  }
+  const wayBack = backup ? ` To get the items back, restore the backup ${backup}.` : "";
+  const deleted = hasItems ? await deleteAll(table, stop, progress).catch((error) => Promise.reject(new Error(sentence(error) + wayBack))) : 0;
+  // The table is empty even if its tag stays.
+  if (may("admin")) await withRetries(() => markFinished(table), stop).catch(() => {});
+  return `Deleted ${count(deleted, "item")}. The table is empty.${wayBack}`;
 }
 
 /**
@@ -89,29 +98,23 @@ export function emptyTable(table, changed) {
     const reason = `This table has about ${count(ItemCount, "item")}, and the console deletes at most ${number(MOST_ITEMS)}. This command deletes them all, and saves them in a file that undo takes:`;
     return tell(title, [h("p", {}, reason), commandBlock(commandLine("bulk", [`DELETE FROM "${name}"`]))]);
   }
-  const [typed, progress, done] = [input({ required: true }), h("div", { class: "hint", role: "status" }), h("div")];
-  const obstacle = !about.backup_store ? "the router has no backup store" : !may("admin") && "that needs a key with admin";
-  const backup = checkbox("Create a backup first, and wait for it", { checked: !obstacle });
+  const [typed, progress] = [input({ required: true }), h("div", { class: "hint", role: "status" })];
+  const safeguard = new Safeguard(table);
   const content = [
     h("p", {}, `This deletes all of its items: about ${number(ItemCount)}. The table keeps its indexes and settings.`, table.StreamSpecification?.StreamEnabled && " Its stream and its triggers get each deletion."),
-    wayBackNotice(name, "items"),
-    obstacle ? h("p", { class: "hint" }, `The console can't create a backup first, because ${obstacle}.`) : h("div", {}, backup.element, h("p", { class: "hint" }, "The backup lacks what clients write after it has begun.")),
+    safeguard.elements,
     field(`Type ${name} to confirm`, typed),
-    done,
     progress,
   ];
   let hasBegun = false;
   const dialog = ask({ title, submit: "Empty table", destroys: true, stops: true }, content, async (stop) => {
-    if (typed.value !== name) throw new Error("That is not the table's name. Nothing was deleted.");
-    // The backup of an earlier attempt lacks the items that clients have written since.
-    patch(done);
+    if (typed.value.trim() !== name) throw new Error("That is not the table's name. Nothing was deleted.");
+    hasBegun = true;
     try {
-      if (backup.box.checked) {
-        const made = await backUp(table, stop, progress).catch((error) => Promise.reject(new Error(`${sentence(error)} Nothing was deleted.`)));
-        patch(done, h("p", { class: "notice good" }, `The backup ${made} is complete.`));
-      }
-      hasBegun = true;
-      toast(`Deleted ${count(await deleteAll(table, stop, progress), "item")}. The table is empty.`);
+      toast(await attempt(table, safeguard, stop, progress));
+    } catch (error) {
+      safeguard.refresh().catch(() => {});
+      throw error;
     } finally {
       patch(progress);
     }

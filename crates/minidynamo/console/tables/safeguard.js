@@ -1,0 +1,102 @@
+// The backup before a table is emptied.
+
+import { about, describeTable, dynamodb, may } from "../api.js";
+import { checkbox, h, patch } from "../dom.js";
+import { count, moment } from "../format.js";
+import { sleep, withRetries } from "../work.js";
+import { backupName } from "./backups.js";
+import { wayBackNotice } from "./recovery.js";
+import { markUnfinished, readUnfinished } from "./unfinished.js";
+
+/** @typedef {import("../api.js").Table} Table */
+
+/**
+ * Makes a backup, and waits until it can be restored.
+ * @param {Table} table
+ * @param {string} BackupName
+ * @param {AbortSignal} stop
+ * @param {HTMLElement} progress
+ */
+async function backUp({ TableName }, BackupName, stop, progress) {
+  patch(progress, `Waiting for the backup ${BackupName}…`);
+  let details = (await dynamodb("CreateBackup", { TableName, BackupName })).BackupDetails;
+  const { BackupArn } = details;
+  while (details.BackupStatus === "CREATING") {
+    await sleep(300);
+    if (stop.aborted) throw new Error(`Stopped. The backup ${BackupName} goes on.`);
+    details = (await withRetries(() => dynamodb("DescribeBackup", { BackupArn }), stop)).BackupDescription.BackupDetails;
+  }
+  if (details.BackupStatus !== "AVAILABLE") throw new Error(`The backup can't be restored: ${details.FailureMessage ?? details.BackupStatus}`);
+}
+
+/** The part of the dialog that offers a backup, and says where the items will be. */
+export class Safeguard {
+  #table;
+  #obstacle = !about.backup_store ? "the router has no backup store" : !may("admin") && "that needs a key with admin";
+  #choice = checkbox("Create a backup first, and wait for it", { checked: !this.#obstacle, onchange: () => this.#render() });
+  #earlier = h("div", { role: "status" });
+  #promise = h("p", { class: "notice first" });
+  #withoutBackup;
+  #freshName = backupName("before-emptying");
+  /** @type {import("./unfinished.js").Unfinished | undefined} */
+  #unfinished;
+
+  /** @param {Table} table */
+  constructor(table) {
+    this.#table = table;
+    this.#withoutBackup = wayBackNotice(table.TableName, "items");
+    const offer = this.#obstacle ? h("p", { class: "hint" }, `The console can't create a backup first, because ${this.#obstacle}.`) : this.#choice.element;
+    this.elements = [this.#earlier, offer, this.#promise, this.#withoutBackup];
+    this.#render();
+    // An attempt asks again, and shows the error.
+    this.refresh().catch(() => {});
+  }
+
+  /** The unfinished emptying that this one continues. A table that has been filled again is no rest. */
+  get #continued() {
+    return this.#unfinished && this.#table.ItemCount < this.#unfinished.items ? this.#unfinished : undefined;
+  }
+
+  get #nextName() {
+    return this.#continued?.nextName ?? this.#freshName;
+  }
+
+  #render() {
+    const earlier = this.#unfinished;
+    const story = earlier && `An emptying from ${moment(earlier.time)} is not finished. The backup ${earlier.name} has all ${count(earlier.items, "item")} from before it.`;
+    patch(this.#earlier, story && h("p", { class: "notice good" }, story));
+    const content = this.#continued ? "the items that are left" : "the items, and you can restore it under Backups";
+    patch(this.#promise, `The backup ${this.#nextName} will have ${content}. It lacks what clients write after it has begun.`);
+    this.#promise.hidden = !this.#choice.box.checked;
+    this.#withoutBackup.hidden = this.#choice.box.checked;
+  }
+
+  async refresh() {
+    const [table, unfinished] = await Promise.all([describeTable(this.#table.TableName), readUnfinished(this.#table)]);
+    if (table.TableId !== this.#table.TableId) throw new Error(`The table ${table.TableName} was deleted and created again.`);
+    this.#table = table;
+    this.#unfinished = unfinished;
+    this.#render();
+  }
+
+  /**
+   * Makes the backup, if the user wants one.
+   * @param {boolean} hasItems A backup without items would only hide the one that has them.
+   * @param {AbortSignal} stop
+   * @param {HTMLElement} progress
+   * @returns {Promise<string | undefined>} The name of the backup that has all items.
+   */
+  async prepare(hasItems, stop, progress) {
+    await this.refresh();
+    const full = this.#continued?.name;
+    if (!hasItems || !this.#choice.box.checked) return full;
+    const name = this.#nextName;
+    try {
+      await backUp(this.#table, name, stop, progress);
+    } finally {
+      this.#freshName = backupName("before-emptying");
+    }
+    if (!full) await withRetries(() => markUnfinished(this.#table, name), stop);
+    return full ?? name;
+  }
+}
