@@ -73,14 +73,13 @@ async function deleteAll(table, stop, progress) {
  * @returns {Promise<string>} What to tell the user.
  */
 async function attempt(table, safeguard, stop, progress) {
-  let hasItems, backup;
+  let hasItems, wayBack;
   try {
     hasItems = !(await isEmpty(table, stop));
-    backup = await safeguard.prepare(hasItems, stop, progress);
+    wayBack = await safeguard.prepare(hasItems, stop, progress);
   } catch (error) {
     throw new Error(`${sentence(error)} Nothing was deleted.`, { cause: error });
   }
-  const wayBack = backup ? ` To get the items back, restore the backup ${backup}.` : "";
   const deleted = hasItems ? await deleteAll(table, stop, progress).catch((error) => Promise.reject(new Error(sentence(error) + wayBack))) : 0;
   // The table is empty even if its tag stays.
   if (may("admin")) await withRetries(() => markFinished(table), stop).catch(() => {});

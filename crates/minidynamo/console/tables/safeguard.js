@@ -52,9 +52,9 @@ export class Safeguard {
     this.refresh().catch(() => {});
   }
 
-  /** The unfinished emptying that this one continues. A table that has been filled again is no rest. */
+  /** The unfinished emptying that this one continues. A table that has grown since is no rest. */
   get #continued() {
-    return this.#unfinished && this.#table.ItemCount < this.#unfinished.items ? this.#unfinished : undefined;
+    return this.#unfinished && this.#table.ItemCount <= this.#unfinished.items ? this.#unfinished : undefined;
   }
 
   get #nextName() {
@@ -84,19 +84,21 @@ export class Safeguard {
    * @param {boolean} hasItems A backup without items would only hide the one that has them.
    * @param {AbortSignal} stop
    * @param {HTMLElement} progress
-   * @returns {Promise<string | undefined>} The name of the backup that has all items.
+   * @returns {Promise<string>} Says which backup to restore, if there is one.
    */
   async prepare(hasItems, stop, progress) {
     await this.refresh();
-    const full = this.#continued?.name;
-    if (!hasItems || !this.#choice.box.checked) return full;
+    const isRest = this.#continued !== undefined;
+    const earlier = this.#unfinished ? ` The backup ${this.#unfinished.name} has all items from before the first attempt.` : "";
+    if (!hasItems || !this.#choice.box.checked) return earlier;
     const name = this.#nextName;
     try {
       await backUp(this.#table, name, stop, progress);
     } finally {
       this.#freshName = backupName("before-emptying");
     }
-    if (!full) await withRetries(() => markUnfinished(this.#table, name), stop);
-    return full ?? name;
+    if (isRest) return earlier;
+    await withRetries(() => markUnfinished(this.#table, name), stop);
+    return ` The backup ${name} has the items.${earlier}`;
   }
 }
