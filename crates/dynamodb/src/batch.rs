@@ -11,6 +11,7 @@ use serde::Serialize;
 use crate::body::{ItemJson, MAX_JSON_BYTES, fitting, json_bytes, to_json, to_json_within};
 use crate::capacity::{ConsumedCapacity, Detail, Units};
 use crate::cost::{self, Collection, Cost, Wanted};
+use crate::expression::Substitutions;
 use crate::expression::too_large;
 use crate::json::Json;
 use crate::write::{Change, WriteItem};
@@ -210,7 +211,8 @@ impl<'r> TableKeys<'r> {
             name,
             table,
             consistency: member::consistency(request)?,
-            projection: read::parse_projection(request)?.or(legacy::projection(request)?),
+            projection: read::parse_projection(request, Substitutions::finish)?
+                .or(legacy::projection(request)?),
             request,
             keys: keys.collect::<Result<_, Error>>()?,
         })

@@ -40,6 +40,8 @@ const MAX_SUBSTITUTE_BYTES: usize = 255;
 pub(crate) struct Substitutions<'a> {
     names: Substitutes<'a, &'a str>,
     values: Substitutes<'a, Constant>,
+    /// Whether it has compiled an expression.
+    has_expression: bool,
 }
 
 /// What a `:value` stands for.
@@ -86,6 +88,7 @@ impl<'a> Substitutions<'a> {
         Ok(Self {
             names,
             values: Substitutes::new(values),
+            has_expression: false,
         })
     }
 
@@ -94,19 +97,20 @@ impl<'a> Substitutions<'a> {
         Ok(Self {
             names: names(request)?,
             values: Substitutes::new(Vec::new()),
+            has_expression: false,
         })
     }
 
     /// Compiles a `ConditionExpression` or `FilterExpression`.
     pub(crate) fn condition(&mut self, member: &'static str, text: &str) -> Result<Program, Error> {
-        let mut parser = Parser::new(self, member, text)?;
+        let mut parser = self.parser(member, text)?;
         parser.condition()?;
         checked_condition(parser.finish()?)
     }
 
     /// Compiles an `UpdateExpression`.
     pub(crate) fn update(&mut self, text: &str) -> Result<Program, Error> {
-        let mut parser = Parser::new(self, "UpdateExpression", text)?;
+        let mut parser = self.parser("UpdateExpression", text)?;
         parser.update()?;
         let update = parser.finish()?;
         paths::check("UpdateExpression", &update.targets().0)?;
@@ -116,7 +120,7 @@ impl<'a> Substitutions<'a> {
     /// Compiles a `ProjectionExpression`.
     pub(crate) fn projection(&mut self, text: &str) -> Result<Projection, Error> {
         let member = "ProjectionExpression";
-        let mut parser = Parser::new(self, member, text)?;
+        let mut parser = self.parser(member, text)?;
         let paths = parser.list(Parser::path)?;
         parser.finish()?;
         paths::check(member, &paths)?;
@@ -142,6 +146,19 @@ impl<'a> Substitutions<'a> {
     pub(crate) fn finish(self) -> Result<(), Error> {
         self.names.refuse_unused(NAMES)?;
         self.values.refuse_unused(VALUES)
+    }
+
+    /// The same for a member of a transaction. DynamoDB ignores them if it has no expression.
+    pub(crate) fn finish_in_transaction(self) -> Result<(), Error> {
+        if self.has_expression {
+            self.finish()?;
+        }
+        Ok(())
+    }
+
+    fn parser<'p>(&'p mut self, member: &'static str, text: &'p str) -> Result<Parser<'p>, Error> {
+        self.has_expression = true;
+        Parser::new(self, member, text)
     }
 }
 

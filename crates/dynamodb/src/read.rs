@@ -26,7 +26,7 @@ impl GetItem {
     /// `GetItem`
     pub fn parse(request: &Json<'_>) -> Result<Self, Error> {
         legacy::refuse_mixed(request)?;
-        let read = Self::action(request)?;
+        let read = Self::read(request, Substitutions::finish)?;
         Ok(Self {
             consistency: member::consistency(request)?,
             projection: read.projection.or(legacy::projection(request)?),
@@ -37,12 +37,16 @@ impl GetItem {
 
     /// A part of a transaction.
     pub(crate) fn action(request: &Json<'_>) -> Result<Self, Error> {
+        Self::read(request, Substitutions::finish_in_transaction)
+    }
+
+    fn read<'r>(request: &'r Json<'_>, finish: Finish<'r>) -> Result<Self, Error> {
         request.as_object()?;
         Ok(Self {
             table: table_name::parse(request)?,
             consistency: Consistency::Strong,
             key: attribute::parse_item(member::required(request, "Key")?)?,
-            projection: parse_projection(request)?,
+            projection: parse_projection(request, finish)?,
             capacity: Detail::None,
         })
     }
@@ -82,14 +86,20 @@ impl GetItem {
     }
 }
 
+/// The check for names that the projection does not use.
+type Finish<'r> = fn(Substitutions<'r>) -> Result<(), Error>;
+
 /// The member `ProjectionExpression`.
-pub(crate) fn parse_projection(request: &Json<'_>) -> Result<Option<Projection>, Error> {
+pub(crate) fn parse_projection<'r>(
+    request: &'r Json<'_>,
+    finish: Finish<'r>,
+) -> Result<Option<Projection>, Error> {
     let mut substitutions = Substitutions::parse_names(request)?;
     let text = member::text(request, "ProjectionExpression")?;
     let projection = text
         .map(|text| substitutions.projection(text))
         .transpose()?;
-    substitutions.finish()?;
+    finish(substitutions)?;
     Ok(projection)
 }
 

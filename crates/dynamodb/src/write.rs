@@ -67,7 +67,9 @@ impl WriteItem {
         let mut write = Self::new(table, request, change)?;
         write.image = image;
         write.wanted = wanted;
-        write.parse_expressions(request, Substitutions::parse(request)?)?;
+        let mut substitutions = Substitutions::parse(request)?;
+        write.parse_expressions(request, &mut substitutions)?;
+        substitutions.finish()?;
         if let Some(condition) = legacy::condition(request)? {
             write.condition = condition;
         }
@@ -91,14 +93,16 @@ impl WriteItem {
     /// An action of a transaction.
     pub(crate) fn action(request: &Json<'_>, change: Change) -> Result<Self, Error> {
         let mut write = Self::new(table_name::parse(request)?, request, change)?;
-        write.parse_expressions(request, Substitutions::parse_naming_keys(request)?)?;
+        let mut substitutions = Substitutions::parse_naming_keys(request)?;
+        write.parse_expressions(request, &mut substitutions)?;
+        substitutions.finish_in_transaction()?;
         Ok(write)
     }
 
     fn parse_expressions(
         &mut self,
         request: &Json<'_>,
-        mut substitutions: Substitutions<'_>,
+        substitutions: &mut Substitutions<'_>,
     ) -> Result<(), Error> {
         let choices = ["ALL_OLD", "NONE"];
         let failed = member::choice(request, "ReturnValuesOnConditionCheckFailure", &choices)?;
@@ -112,7 +116,7 @@ impl WriteItem {
         if let Some(text) = member::text(request, "ConditionExpression")? {
             self.condition = substitutions.condition("ConditionExpression", text)?;
         }
-        substitutions.finish()
+        Ok(())
     }
 
     /// A write without expressions, as in a batch.

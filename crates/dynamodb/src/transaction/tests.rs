@@ -361,3 +361,48 @@ fn a_full_item_collection_is_a_reason_of_its_own() {
     let expected = Error::transaction_canceled(vec![reason]);
     assert_eq!(canceled(vec![Some(full)].into()), expected);
 }
+
+#[test]
+fn only_a_member_without_expressions_may_have_unused_placeholders() {
+    for (kind, expression, is_accepted) in [
+        ("Put", None, true),
+        ("Delete", None, true),
+        ("Get", None, true),
+        ("Put", Some(("ConditionExpression", "a = b")), false),
+        (
+            "ConditionCheck",
+            Some(("ConditionExpression", "a = b")),
+            false,
+        ),
+        ("Update", Some(("UpdateExpression", "REMOVE a")), false),
+        ("Get", Some(("ProjectionExpression", "a")), false),
+    ] {
+        let mut member = json!({
+            "TableName": "abc", "Item": key("a"), "Key": key("a"),
+            "ExpressionAttributeNames": {"#n": "n"}, "ExpressionAttributeValues": {":v": {"S": "v"}},
+        });
+        if let Some((name, text)) = expression {
+            member[name] = text.into();
+        }
+        let request = json!({"TransactItems": [{kind: member}]});
+        let body = member.to_string();
+        let alone = Json::parse(body.as_bytes()).unwrap();
+        let (inside, outside) = match kind {
+            "Get" => (get(&request).err(), GetItem::parse(&alone).err()),
+            _ => (write(&request).err(), WriteItem::put(&alone).err()),
+        };
+        let is_unused = |error: Error| error.message.contains("unused in expressions");
+        assert_eq!(
+            inside.map(is_unused),
+            (!is_accepted).then_some(true),
+            "{request}"
+        );
+        assert!(
+            outside
+                .unwrap()
+                .message
+                .contains("ExpressionAttributeNames"),
+            "{member}"
+        );
+    }
+}
