@@ -104,7 +104,8 @@ impl Statement {
                     "EXISTS() must contain a single item select with additional condition",
                 ));
             }
-            _ => ops.extend([exists, Op::And]),
+            // `EXISTS` is a `ConditionCheck`: a missing item counts as one without attributes.
+            _ => {}
         }
         Ok(write)
     }

@@ -583,3 +583,31 @@ fn a_select_of_keys_that_is_cut_continues_with_the_next_key() {
     selection.cut(1);
     assert_eq!(describe(&selection.next_read().unwrap()), "x=b");
 }
+
+/// A transaction of one statement.
+fn transaction(text: &str) -> ExecuteTransaction {
+    let body = json!({"TransactStatements": [{"Statement": text}]}).to_string();
+    ExecuteTransaction::parse(&Json::parse(body.as_bytes()).unwrap()).unwrap()
+}
+
+#[test]
+fn exists_tests_only_its_further_condition_and_writes_nothing() {
+    let schema = hash_range(Kind::S);
+    for (condition, with_item, without_item) in [
+        ("gone IS MISSING", true, true),
+        ("p IS MISSING", false, true),
+        ("n <> 6", true, true),
+        ("n = 5", true, false),
+        ("p = 'a'", true, false),
+        ("gone IS MISSING AND p IS NOT MISSING", true, false),
+    ] {
+        let guard = transaction(&format!(
+            "EXISTS(SELECT * FROM abc WHERE {KEY} AND {condition})"
+        ));
+        let action = &guard.writes(|_| Some(&schema)).unwrap().actions[0];
+        assert_eq!(action.write(&schema).unwrap().action, Action::Keep);
+        let holds = |item| action.condition.holds(&item, &mut 0).unwrap();
+        assert_eq!(holds(item(ITEM)), with_item, "{condition}");
+        assert_eq!(holds(EncodedItem::default()), without_item, "{condition}");
+    }
+}
