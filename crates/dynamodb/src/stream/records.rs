@@ -1,5 +1,7 @@
 //! `GetShardIterator` and `GetRecords`.
 
+use std::time::Duration;
+
 use items::EncodedItem;
 use model::{Cause, Change, ChangePage, Consistency, LinkId, Progress, Stream, Table};
 use serde::Serialize;
@@ -15,6 +17,9 @@ use crate::{Error, Exception, backup, member};
 
 /// How long an iterator is valid, in milliseconds.
 const ITERATOR_MILLIS: u64 = 15 * 60_000;
+/// How far the time of `AT_TIMESTAMP` may be ahead of the router's clock. DynamoDB takes half a
+/// second, and refuses five.
+const MAX_AHEAD_MILLIS: u64 = 1000;
 /// The most records in a response.
 const MAX_RECORDS: u32 = 1000;
 
@@ -110,7 +115,7 @@ impl GetShardIterator {
             backup::millis(request, "Timestamp")?,
         ) {
             (true, None) => Err(Error::invalid_value("Timestamp cannot be null")),
-            (true, Some(millis)) if millis > now_millis => {
+            (true, Some(millis)) if millis.saturating_sub(now_millis) > MAX_AHEAD_MILLIS => {
                 Err(Error::invalid_value("Timestamp cannot be in the future"))
             }
             (false, Some(_)) => Err(misplaced("Timestamp", kind)),
@@ -132,6 +137,13 @@ impl GetShardIterator {
             error.exception,
             "Requested resource not found: Stream does not exist",
         )
+    }
+
+    /// How long the router waits before the search, if the time is still to come. An iterator has
+    /// only a position, so it would otherwise return the records from now until that time.
+    pub fn delay(&self, now_millis: u64) -> Option<Duration> {
+        let ahead = self.millis?.saturating_sub(now_millis);
+        (ahead > 0).then(|| Duration::from_millis(ahead.min(MAX_AHEAD_MILLIS)))
     }
 
     /// The search that an iterator at a time needs before its response.
@@ -470,6 +482,30 @@ mod tests {
         assert_eq!(body["CaughtUp"], false);
         let next = parse(body["NextShardIterator"].take(), body["Mark"].take());
         assert_eq!((next.after, next.mark), (Some(1), Some(Mark::Position(4))));
+    }
+
+    #[test]
+    fn an_iterator_waits_for_a_time_that_is_slightly_ahead() {
+        let arn = "arn:aws:dynamodb:local:000000000000:table/abc/stream/2026-01-01T00:00:00.000";
+        for (seconds, expected) in [
+            (99.0, Ok(None)),
+            (100.0, Ok(None)),
+            (100.5, Ok(Some(500))),
+            (101.0, Ok(Some(1000))),
+            (
+                105.0,
+                Err(Error::invalid_value("Timestamp cannot be in the future")),
+            ),
+        ] {
+            let request = json!({
+                "StreamArn": arn, "ShardId": "shardId-00000000000000000001-00000000",
+                "ShardIteratorType": "AT_TIMESTAMP", "Timestamp": seconds,
+            });
+            let body = request.to_string();
+            let get = GetShardIterator::parse(&Json::parse(body.as_bytes()).unwrap(), 100_000);
+            let delay = get.map(|it| it.delay(100_000).map(|it| it.as_millis()));
+            assert_eq!(delay, expected, "{seconds}");
+        }
     }
 
     #[test]

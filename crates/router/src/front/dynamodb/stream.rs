@@ -11,6 +11,7 @@ use ::dynamodb::stream::{
 };
 use futures::stream::{self, StreamExt as _};
 use model::{Consistency, Progress, Stream};
+use tokio::time::sleep;
 
 use super::error::Failure;
 use super::{Context, Service};
@@ -109,6 +110,9 @@ impl Service {
         let (table, stream) = found.map_err(|failure| failure.map(GetShardIterator::explain))?;
         let shard = get.shard(&table.value, &stream);
         let (shard, link) = self.confirm_shard(shard, &table, call).await?;
+        if let Some(delay) = get.delay(self.database.now_millis()) {
+            sleep(delay).await;
+        }
         let (log, strong) = ((&table, shard), Consistency::Strong);
         let progress = if let Some(link) = link {
             let found = self
