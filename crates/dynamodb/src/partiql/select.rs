@@ -2,7 +2,7 @@
 
 use std::ops::{Bound, RangeBounds};
 
-use items::{EncodedItem, KeyAttribute, Op, Path, Program};
+use items::{EncodedItem, KeyAttribute, Op, Program};
 use model::{
     Consistency, HashRange, Index, IndexSource, Key, KeyHash, Page, Partition, Scan, Select, Table,
     TableId, limits,
@@ -115,6 +115,11 @@ impl<'s> Selection<'s> {
                 "Global secondary index {name} does not project [{selected}]"
             )));
         }
+        self.index = Some((found.table, found.source));
+        // The shard fetches whole items for the selected attributes, and the filter sees those.
+        if !selected.is_empty() {
+            return Ok(index);
+        }
         let conjuncts = self.statement.condition.conjuncts();
         let is_fixed = |key: &KeyAttribute| {
             let mut tests = conjuncts.iter();
@@ -126,16 +131,6 @@ impl<'s> Selection<'s> {
                  [{filtered}]"
             )));
         }
-        // What the index lacks counts as missing, also in whole items. No attribute has an empty
-        // name.
-        for op in &mut self.filter.0 {
-            if let Op::Attribute(path) | Op::Exists(path) = op
-                && lacks(&&path.attribute)
-            {
-                *path = Path::attribute("");
-            }
-        }
-        self.index = Some((found.table, found.source));
         Ok(index)
     }
 

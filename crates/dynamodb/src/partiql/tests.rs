@@ -611,3 +611,34 @@ fn exists_tests_only_its_further_condition_and_writes_nothing() {
         assert_eq!(holds(EncodedItem::default()), without_item, "{condition}");
     }
 }
+
+#[test]
+fn a_filter_on_a_local_index_sees_the_items_that_the_statement_fetches() {
+    for (columns, condition, fetches) in [
+        ("n", "n = 5", true),
+        ("n", "p = 'a' AND n = 5", true),
+        ("n", "p IN ['a', 'b'] AND n IS NOT MISSING", true),
+        ("m.l[0]", "size(m.l) = 2", true),
+        ("c, s", "n = 5", true),
+        ("c", "n = 5", false),
+        ("*", "n = 5", false),
+    ] {
+        let text = format!("SELECT {columns} FROM abc.local WHERE {condition}");
+        let body = json!({ "Statement": text }).to_string();
+        let request = Json::parse(body.as_bytes()).unwrap();
+        let execute = ExecuteStatement::parse(&request).unwrap();
+        let Some(Read::Page(plan)) = execute.select(&table()).unwrap().unwrap().next_read() else {
+            panic!("{text}");
+        };
+        let source = model::IndexSource::Local {
+            number: 0,
+            whole_items: fetches,
+        };
+        assert_eq!(plan.index, Some((TableId(1), source)), "{text}");
+        assert_eq!(
+            plan.scan.filter.unwrap().holds(&item(ITEM), &mut 0),
+            Ok(true),
+            "{text}"
+        );
+    }
+}

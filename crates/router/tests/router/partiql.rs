@@ -198,7 +198,7 @@ async fn pages_return_each_item_once_and_in_order() {
         ("WHERE p IN ['a', 'b'] AND c IN [1, 2, 5]", &[1, 2, 5]),
         ("WHERE n = 5", &[5]),
         (".local WHERE p = 'a' AND l > 7", &[2, 1]),
-        (".local WHERE n = 5", &[]),
+        (".local WHERE n = 5", &[5]),
     ] {
         for limit in [1, 2, 100] {
             let (numbers, _) = things
