@@ -34,6 +34,8 @@ pub struct ReadPage {
     /// `Select` is `ALL_ATTRIBUTES`.
     pub(crate) wants_all: bool,
     pub(crate) capacity: Detail,
+    /// Only for a Query: the server is `local`.
+    is_local: bool,
 }
 
 /// What a request reads.
@@ -61,6 +63,11 @@ pub struct Usage {
 impl ReadPage {
     /// `Query`
     pub fn query(request: &Json<'_>) -> Result<Self, Error> {
+        Self::query_with(request, false)
+    }
+
+    /// Like DynamoDB, `local` fetches nothing from the table for a filter alone.
+    pub(crate) fn query_with(request: &Json<'_>, is_local: bool) -> Result<Self, Error> {
         let table = table_name::parse(request)?;
         // DynamoDB reports this member before `Select`.
         Detail::parse_of_read(request)?;
@@ -81,7 +88,11 @@ impl ReadPage {
             .get("ScanIndexForward")
             .map_or(Ok(true), Json::as_bool)?;
         page.scan.backward = !forward;
-        Ok(Self { condition, ..page })
+        Ok(Self {
+            condition,
+            is_local,
+            ..page
+        })
     }
 
     /// `Scan`
@@ -147,6 +158,7 @@ impl ReadPage {
                 .transpose()?,
             wants_all: member::text(request, "Select")? == Some("ALL_ATTRIBUTES"),
             capacity: Detail::parse_of_read(request)?,
+            is_local: false,
         })
     }
 
@@ -212,8 +224,11 @@ impl ReadPage {
         let filtered: Vec<_> = filtered.map(String::as_str).collect();
         match source {
             IndexSource::Local { number, .. } => {
-                let whole_items =
-                    (self.wants_all && !has_all) || !lacking.is_empty() || !filtered.is_empty();
+                let result_needs_items = (self.wants_all && !has_all) || !lacking.is_empty();
+                if self.is_local && !result_needs_items && !filtered.is_empty() {
+                    return Err(unprojected_filter(name, &filtered.join(", ")));
+                }
+                let whole_items = result_needs_items || !filtered.is_empty();
                 Ok(IndexSource::Local {
                     number,
                     whole_items,
@@ -231,10 +246,7 @@ impl ReadPage {
                 lacking.join(", ")
             ))),
             _ if self.condition.is_some() && !filtered.is_empty() => {
-                Err(Error::invalid_value(&format!(
-                    "Secondary index {name} does not project one or more filter attributes: [{}]",
-                    filtered.join(", ")
-                )))
+                Err(unprojected_filter(name, &filtered.join(", ")))
             }
             IndexSource::Items => Ok(source),
         }
@@ -404,6 +416,13 @@ fn parse_select(request: &Json<'_>, projection: Option<Projection>) -> Result<Se
         }
     };
     Err(Error::validation(message))
+}
+
+/// The error for a filter on attributes that an index lacks.
+pub(crate) fn unprojected_filter(index: &str, attributes: &str) -> Error {
+    Error::invalid_value(&format!(
+        "Secondary index {index} does not project one or more filter attributes: [{attributes}]"
+    ))
 }
 
 /// Only `SearchVectors` reads a vector index.

@@ -102,6 +102,7 @@ pub enum OnBackups<'r> {
 
 impl<'r> Request<'r> {
     /// Only `local` takes replicas in any region, encryption with keys, and a new table's policy.
+    /// It also refuses some queries and statements that only a cluster takes, as DynamoDB does.
     pub fn parse(
         operation: Name,
         json: &'r Json<'r>,
@@ -121,7 +122,7 @@ impl<'r> Request<'r> {
             Name::DeleteItem => items(I::Write(WriteItem::delete(json)?)),
             Name::ReplaceItem => items(I::Replace(Box::new(ReplaceItem::whole(json)?))),
             Name::PatchItem => items(I::Replace(Box::new(ReplaceItem::patch(json)?))),
-            Name::Query => items(I::Page(ReadPage::query(json)?)),
+            Name::Query => items(I::Page(ReadPage::query_with(json, is_local)?)),
             Name::Scan => items(I::Page(ReadPage::scan(json)?)),
             Name::SearchVectors => items(I::Search(SearchVectors::parse(json)?)),
             Name::BatchGetItem => items(I::BatchGet(BatchGetItem::parse(json)?)),

@@ -320,3 +320,43 @@ fn a_page_ends_where_its_json_is_full() {
     assert!(body.len() < MAX_PAGE_JSON_BYTES);
     assert!(body.ends_with(br#""Count":1,"ScannedCount":1,"LastEvaluatedKey":{"p":{"S":"a"}}}"#));
 }
+
+#[test]
+fn only_local_refuses_to_fetch_items_for_a_filter_alone() {
+    let mut table = table(&hash_range(Kind::S));
+    table.features.local = vec![Index {
+        name: "local".to_owned(),
+        partition: vec![table.settings.schema.partition.clone()],
+        sort: vec![KeyAttribute {
+            name: "l".to_owned(),
+            kind: Kind::S,
+        }],
+        projected: Projected::Only(vec!["shown".to_owned()]),
+        vector: None,
+    }];
+    for (filter, more, is_refused) in [
+        ("n = :a", "", true),
+        ("n.x = :a", r#","Select":"COUNT""#, true),
+        ("n = :a", r#","ProjectionExpression":"shown""#, true),
+        ("n = :a", r#","ProjectionExpression":"n""#, false),
+        ("n = :a", r#","Select":"ALL_ATTRIBUTES""#, false),
+        ("shown = :a", "", false),
+    ] {
+        let body = format!(
+            r#"{{"TableName":"abc","IndexName":"local",{KEY_IS_A},"FilterExpression":"{filter}"{more}}}"#
+        );
+        let request = Json::parse(body.as_bytes()).unwrap();
+        let error = |is_local| {
+            ReadPage::query_with(&request, is_local)
+                .unwrap()
+                .read(&table)
+                .err()
+        };
+        assert_eq!(
+            error(true),
+            is_refused.then(|| unprojected_filter("local", "n")),
+            "{body}"
+        );
+        assert_eq!(error(false), None, "{body}");
+    }
+}

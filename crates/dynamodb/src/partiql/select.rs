@@ -126,10 +126,7 @@ impl<'s> Selection<'s> {
             tests.any(|it| matches!(it, Condition::Test(..)) && it.fixes(&key.name))
         };
         if !filtered.is_empty() && index.partition.iter().all(is_fixed) {
-            return Err(Error::invalid_value(&format!(
-                "Secondary index {name} does not project one or more filter attributes: \
-                 [{filtered}]"
-            )));
+            return Err(page::unprojected_filter(name, &filtered));
         }
         Ok(index)
     }

@@ -31,6 +31,8 @@ def any_read(rng, db):
         "ExpressionAttributeValues": {":zero": 0},
         "ScanIndexForward": rng.choice([True, False]),
     }
+    if index and "FilterExpression" in request and "ProjectionExpression" not in request:
+        query["FilterExpression"] = "n > :zero"  # `local` refuses a query that fetches items only for its filter
     select = {"Statement": "SELECT * FROM notes WHERE " + rng.choice(["id = 0", "id = 0 AND n = 1", "a = 1"])}
     return rng.choice(
         [
