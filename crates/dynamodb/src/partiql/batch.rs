@@ -4,6 +4,7 @@ use items::{EncodedItem, Op};
 use model::{Key, Table, Write, Written};
 use serde::Serialize;
 
+use super::columns::Columns;
 use super::condition::Condition;
 use super::execute::returned;
 use super::item::Lookup;
@@ -182,7 +183,9 @@ impl Outcome<'_> {
             Self::Failed(statement, error) => {
                 (Some(statement), Err(statement.explain(error.clone())))
             }
-            Self::Read(statement, lookup, item) => (Some(statement), lookup.result(item.as_ref())),
+            Self::Read(statement, lookup, item) => {
+                (Some(statement), lookup.result(item.as_ref(), Columns::flat))
+            }
             Self::Written(statement, written, _) => {
                 (Some(statement), Ok(returned(written.as_ref())))
             }

@@ -1,12 +1,13 @@
 //! What a `SELECT` returns of an item. Unlike a projection expression, it returns nested values as
-//! attributes of their own.
+//! attributes of their own, except in a transaction.
 
 use std::collections::BTreeMap;
 
-use items::{EncodedItem, Path, Step, ValueRef, View};
+use items::{EncodedItem, Path, Projection, Step, ValueRef, View};
 
 use crate::Error;
 use crate::body::ItemJson;
+use crate::replace::paths;
 
 /// The selected paths, by their names in the result. Empty for `*`.
 #[derive(Debug, Clone, Default)]
@@ -35,7 +36,18 @@ impl Columns {
         self.0.values().map(|path| &path.attribute)
     }
 
-    pub(super) fn apply(&self, item: EncodedItem) -> ItemJson {
+    /// The selected values, each at its place in the item.
+    pub(super) fn nested(&self, item: EncodedItem) -> ItemJson {
+        if self.is_all() {
+            return ItemJson(item);
+        }
+        // The paths of a projection must neither overlap, nor take one value for a map and a list.
+        let present = self.0.values().filter(|path| find(&item, path).is_some());
+        ItemJson(Projection(paths::outermost(present.cloned())).apply(&item))
+    }
+
+    /// The selected values, each as an attribute.
+    pub(super) fn flat(&self, item: EncodedItem) -> ItemJson {
         if self.is_all() {
             return ItemJson(item);
         }

@@ -22,10 +22,14 @@ pub struct Lookup<'s> {
 }
 
 impl Lookup<'_> {
-    /// What the statement returns if the table has this item.
-    pub(super) fn result(&self, item: Option<&EncodedItem>) -> Result<Option<ItemJson>, Error> {
+    /// What the statement returns if the table has this item. `form` arranges the selected values.
+    pub(super) fn result(
+        &self,
+        item: Option<&EncodedItem>,
+        form: fn(&Columns, EncodedItem) -> ItemJson,
+    ) -> Result<Option<ItemJson>, Error> {
         Ok(match item {
-            Some(item) if holds(&self.filter, item)? => Some(self.columns.apply(item.clone())),
+            Some(item) if holds(&self.filter, item)? => Some(form(self.columns, item.clone())),
             _ => None,
         })
     }

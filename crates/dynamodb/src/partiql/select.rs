@@ -224,7 +224,7 @@ impl<'s> Selection<'s> {
         if let Some(item) = item
             && holds(&self.filter, &item)?
         {
-            self.items.push(self.columns.apply(item));
+            self.items.push(self.columns.flat(item));
             let read = self.position.read;
             self.origins
                 .extend(self.last_key.clone().map(|key| (read, key)));
@@ -241,7 +241,7 @@ impl<'s> Selection<'s> {
         self.origins.reserve(page.items.len());
         for (key, item) in page.items {
             let item = EncodedItem::from_bytes(item.value);
-            self.items.push(self.columns.apply(item));
+            self.items.push(self.columns.flat(item));
             self.origins.push((self.position.read, key));
         }
         match page.last_key {

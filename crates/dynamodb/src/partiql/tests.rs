@@ -642,3 +642,28 @@ fn a_filter_on_a_local_index_sees_the_items_that_the_statement_fetches() {
         );
     }
 }
+
+#[test]
+fn projections_in_a_transaction_keep_the_nesting() {
+    let schema = hash_range(Kind::S);
+    let list = |elements: Value| json!({"m": {"M": {"l": {"L": elements}}}});
+    let whole = list(json!([{"N": "1"}, {"N": "2"}]));
+    for (columns, expected) in [
+        ("n, gone.x", json!({"n": {"N": "5"}})),
+        ("m.l[1]", list(json!([{"N": "2"}]))),
+        ("m.l[1], m.l[7], m.l[0]", whole.clone()),
+        ("m.l[1], m", whole.clone()),
+        ("m[0], m.l, m.l.x", whole),
+        ("m.gone", json!({})),
+    ] {
+        let read = transaction(&format!("SELECT {columns} FROM abc WHERE {KEY}"));
+        let lookups = read.lookups(|_| Some(&schema)).unwrap();
+        let body = read.read_response(&lookups, &[Some(item(ITEM))]).unwrap();
+        let response: Value = serde_json::from_slice(&body).unwrap();
+        assert_eq!(
+            response,
+            json!({"Responses": [{"Item": expected}]}),
+            "{columns}"
+        );
+    }
+}

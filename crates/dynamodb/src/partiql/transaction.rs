@@ -3,6 +3,7 @@
 use items::{EncodedItem, KeySchema};
 use model::{Consistency, Image, TableName, limits};
 
+use super::columns::Columns;
 use super::item::Lookup;
 use super::statement::{Form, Members, Statement, duplicate_item};
 use crate::access::Right;
@@ -85,7 +86,7 @@ impl ExecuteTransaction {
         items: &[Option<EncodedItem>],
     ) -> Result<Vec<u8>, Error> {
         let responses = lookups.iter().zip(items).map(|(lookup, item)| {
-            let item = lookup.result(item.as_ref())?;
+            let item = lookup.result(item.as_ref(), Columns::nested)?;
             Ok(ItemResponse { item })
         });
         let units = self.statements.iter().zip(items).map(|(statement, item)| {
