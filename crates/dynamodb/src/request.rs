@@ -130,11 +130,15 @@ impl<'r> Request<'r> {
             Name::BatchReplaceItem => items(I::BatchReplace(BatchReplaceItem::parse(json)?)),
             Name::TransactGetItems => items(I::TransactGet(TransactGetItems::parse(json)?)),
             Name::TransactWriteItems => items(I::TransactWrite(TransactWriteItems::parse(json)?)),
-            Name::ExecuteStatement => items(I::Statement(ExecuteStatement::parse(json)?)),
-            Name::BatchExecuteStatement => {
-                items(I::Statements(BatchExecuteStatement::parse(json)?))
+            Name::ExecuteStatement => {
+                items(I::Statement(ExecuteStatement::parse_with(json, is_local)?))
             }
-            Name::ExecuteTransaction => items(I::Transaction(ExecuteTransaction::parse(json)?)),
+            Name::BatchExecuteStatement => items(I::Statements(BatchExecuteStatement::parse_with(
+                json, is_local,
+            )?)),
+            Name::ExecuteTransaction => items(I::Transaction(ExecuteTransaction::parse_with(
+                json, is_local,
+            )?)),
 
             Name::CreateTable => tables(T::Create(CreateTable::parse_with(
                 json,

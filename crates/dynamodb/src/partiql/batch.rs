@@ -9,6 +9,7 @@ use super::condition::Condition;
 use super::execute::returned;
 use super::item::Lookup;
 use super::statement::{Members, Statement};
+use super::token::Dialect;
 use crate::body::{ItemJson, MAX_JSON_BYTES, room_for_items, to_json, to_json_within, too_long};
 use crate::capacity::{ConsumedCapacity, Units};
 use crate::cost::{Cost, Wanted};
@@ -71,9 +72,16 @@ struct EntryError {
 impl BatchExecuteStatement {
     /// Reads a request.
     pub fn parse(request: &Json<'_>) -> Result<Self, Error> {
+        Self::parse_with(request, false)
+    }
+
+    /// `local` has a stricter grammar.
+    pub(crate) fn parse_with(request: &Json<'_>, is_local: bool) -> Result<Self, Error> {
         let members = Members::list(request, "Statements", MAX_STATEMENTS)?;
         let wanted = Wanted::parse_capacity(request)?;
-        let statements: Vec<_> = members.iter().map(Members::independent_statement).collect();
+        let dialect = Dialect::of_server(is_local);
+        let statements = members.iter().map(|it| it.independent_statement(dialect));
+        let statements: Vec<_> = statements.collect();
         let mut errors = statements.iter().filter_map(|it| it.as_ref().err());
         if let Some(error) = errors.find(|error| error.exception == Exception::Serialization) {
             return Err(error.clone());

@@ -7,6 +7,7 @@ use serde::Serialize;
 use super::next_token::Position;
 use super::select::Selection;
 use super::statement::{Form, Members, Statement};
+use super::token::Dialect;
 use crate::body::{ItemJson, MAX_PAGE_JSON_BYTES, to_json, to_json_or_refuse, to_json_within};
 use crate::capacity::{ConsumedCapacity, Units};
 use crate::cost::{Cost, Wanted};
@@ -16,6 +17,8 @@ use crate::{Error, member};
 
 /// The longest `NextToken` that a request may have.
 const MAX_TOKEN_LENGTH: usize = 32_768;
+/// The keys or ranges that a page of `local` reads. DynamoDB ends a page after ten keys.
+const LOCAL_PAGE_READS: usize = 10;
 
 /// `ExecuteStatement`
 pub struct ExecuteStatement<'r> {
@@ -27,6 +30,7 @@ pub struct ExecuteStatement<'r> {
     pub(crate) wanted: Wanted,
     /// Our own member `ReturnScannedCount`. DynamoDB does not say how many items a `SELECT` has read.
     returns_scanned_count: bool,
+    is_local: bool,
 }
 
 #[derive(Serialize)]
@@ -46,6 +50,11 @@ struct Response<'a> {
 impl<'r> ExecuteStatement<'r> {
     /// Reads a request.
     pub fn parse(request: &'r Json<'r>) -> Result<Self, Error> {
+        Self::parse_with(request, false)
+    }
+
+    /// `local` has a stricter grammar, and shorter pages.
+    pub(crate) fn parse_with(request: &'r Json<'r>, is_local: bool) -> Result<Self, Error> {
         let members = Members::parse(request)?;
         let limit = member::integer(request, "Limit", 1..=u32::MAX)?;
         let wanted = Wanted::parse_capacity(request)?;
@@ -54,7 +63,7 @@ impl<'r> ExecuteStatement<'r> {
         if let Some(token) = token {
             member::check_length("NextToken", token.len(), MAX_TOKEN_LENGTH)?;
         }
-        let statement = members.independent_statement()?;
+        let statement = members.independent_statement(Dialect::of_server(is_local))?;
         let start = token.map(|token| Position::parse(token, &members));
         Ok(Self {
             statement,
@@ -63,6 +72,7 @@ impl<'r> ExecuteStatement<'r> {
             limit: limit.unwrap_or(u32::MAX),
             wanted,
             returns_scanned_count,
+            is_local,
         })
     }
 
@@ -72,6 +82,9 @@ impl<'r> ExecuteStatement<'r> {
             return Ok(None);
         };
         let mut selection = Selection::new(&self.statement, (columns, order), table, self.limit)?;
+        if self.is_local {
+            selection.reads_left = LOCAL_PAGE_READS;
+        }
         if let Some(start) = &self.start {
             selection.resume(start.clone(), table)?;
         }

@@ -114,6 +114,7 @@ mod tests {
     use serde_json::json;
 
     use super::super::statement::Members;
+    use super::super::token::Dialect;
     use super::super::{BulkStatement, error_place};
     use super::*;
     use crate::attribute;
@@ -197,7 +198,10 @@ mod tests {
             let request = json!({ "Statement": format!("UPDATE shop SET k = a || {rest}") });
             let request = request.to_string();
             let request = Json::parse(request.as_bytes()).unwrap();
-            let error = Members::parse(&request).unwrap().statement().unwrap_err();
+            let error = Members::parse(&request)
+                .unwrap()
+                .statement(Dialect::DynamoDb)
+                .unwrap_err();
             assert!(error.message.ends_with(": Unexpected term"), "{error}");
             assert_eq!(error_place(&request), Some(22..23));
         }

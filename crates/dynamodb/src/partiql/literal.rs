@@ -6,7 +6,7 @@ use items::limits::MAX_DEPTH;
 use items::{Attributes, EncodedItem, UpdateError, Value};
 
 use super::parser::{Parser, is_keyword, unescape, unexpected_term};
-use super::token::Token;
+use super::token::{Dialect, Token};
 use crate::{Error, attribute};
 
 impl Parser<'_> {
@@ -57,7 +57,7 @@ impl Parser<'_> {
 
     fn literal(&mut self) -> Result<Value, Error> {
         Ok(match self.advance() {
-            Token::Symbol("?") => self.parameters.next().ok_or_else(unexpected_term)?,
+            Token::Symbol("?") => self.parameter()?,
             Token::Text(text) => Value::S(unescape(text)),
             Token::Number(digits) => self.number(digits),
             Token::Symbol(sign @ ("-" | "+")) => match self.advance() {
@@ -67,14 +67,36 @@ impl Parser<'_> {
             Token::Word(word) if word.eq_ignore_ascii_case("TRUE") => Value::Bool(true),
             Token::Word(word) if word.eq_ignore_ascii_case("FALSE") => Value::Bool(false),
             Token::Word(word) if word.eq_ignore_ascii_case("NULL") => Value::Null,
-            Token::Symbol("[") => Value::L(self.list_until("]", Self::literal)?),
+            Token::Symbol("[") => Value::L(self.members("]", Self::literal)?),
             Token::Symbol("{") => self.map(Self::literal)?,
             Token::Symbol("<<") => {
-                let members = self.list_until(">>", Self::literal)?;
+                let members = self.members(">>", Self::literal)?;
                 self.check(set(members)).unwrap_or(Value::Null)
             }
             _ => return Err(unexpected_term()),
         })
+    }
+
+    fn parameter(&mut self) -> Result<Value, Error> {
+        if self.dialect == Dialect::Local && self.open_literals > 1 {
+            self.refuse(
+                "DynamoDB takes no ? in a nested literal: pass the whole map, list or set as one \
+                 parameter",
+            );
+        }
+        self.parameters.next().ok_or_else(unexpected_term)
+    }
+
+    /// The members of a map, a list or a set, and the symbol that ends them.
+    fn members<T>(
+        &mut self,
+        end: &str,
+        member: impl FnMut(&mut Self) -> Result<T, Error>,
+    ) -> Result<Vec<T>, Error> {
+        self.open_literals += 1;
+        let members = self.list_until(end, member);
+        self.open_literals -= 1;
+        members
     }
 
     fn number(&mut self, text: &str) -> Value {
@@ -84,7 +106,7 @@ impl Parser<'_> {
 
     fn map(&mut self, value: fn(&mut Self) -> Result<Value, Error>) -> Result<Value, Error> {
         let mut map = Attributes::new();
-        self.list_until("}", |parser| {
+        self.members("}", |parser| {
             let Token::Text(name) = parser.advance() else {
                 return Err(unexpected_term());
             };

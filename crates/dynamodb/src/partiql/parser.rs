@@ -85,6 +85,8 @@ pub(super) struct Parser<'a> {
     /// Where the update has `||`.
     pub(super) joins: Joins,
     nesting: usize,
+    /// How many literal maps, lists and sets are open.
+    pub(super) open_literals: usize,
     /// The first rule that the statement breaks, and the number of the token at which it does.
     refused: Option<(Error, usize)>,
     /// The number of the token that was looked at last. After an error, it is the one to blame.
@@ -112,6 +114,7 @@ impl<'a> Parser<'a> {
             parameters: parameters.into_iter(),
             joins: Joins::default(),
             nesting: 0,
+            open_literals: 0,
             refused: None,
             seen: Cell::new(0),
         })

@@ -46,6 +46,8 @@ pub struct Selection<'s> {
     /// How many more items and bytes the page may read.
     limit: u32,
     max_bytes: u32,
+    /// How many more of its keys or ranges the page may read.
+    pub(super) reads_left: usize,
     pub(super) items: Vec<ItemJson>,
     /// The read and the key of each item.
     origins: Vec<(u8, Key)>,
@@ -73,6 +75,7 @@ impl<'s> Selection<'s> {
             last_key: None,
             limit,
             max_bytes: limits::MAX_PAGE_BYTES as u32,
+            reads_left: usize::MAX,
             items: Vec::new(),
             origins: Vec::new(),
             scanned: 0,
@@ -174,7 +177,7 @@ impl<'s> Selection<'s> {
 
     /// What to read now. `None` if the page is complete.
     pub fn next_read(&self) -> Option<Read> {
-        if self.limit == 0 || self.max_bytes == 0 {
+        if self.limit == 0 || self.max_bytes == 0 || self.reads_left == 0 {
             return None;
         }
         let range = self.reads.get(usize::from(self.position.read))?.as_ref();
@@ -285,6 +288,7 @@ impl<'s> Selection<'s> {
     fn finish_read(&mut self) {
         self.position.read += 1;
         self.position.after = None;
+        self.reads_left = self.reads_left.saturating_sub(1);
     }
 
     /// Counts a read against the limits of the page. Capacity is that of a `Query`.
@@ -308,12 +312,12 @@ impl<'s> Selection<'s> {
         (usize::from(self.position.read) < self.reads.len()).then_some(&self.position)
     }
 
-    /// The member `LastEvaluatedKey`. Every page but the last has it.
+    /// The member `LastEvaluatedKey`. Every page but the last has it, unless the page ends after
+    /// whole ranges in which it found nothing.
     pub(super) fn last_evaluated_key(&self, table: &Table) -> Option<ItemJson> {
-        let (key, schema) = (
-            self.rest().and(self.last_key.as_ref())?,
-            &table.settings.schema,
-        );
+        let last_found = self.origins.last().map(|(_, key)| key);
+        let key = self.rest().and(self.last_key.as_ref().or(last_found))?;
+        let schema = &table.settings.schema;
         let attributes = match &self.statement.index {
             Some(name) => index::find(table, name)
                 .ok()?

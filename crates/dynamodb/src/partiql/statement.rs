@@ -88,8 +88,8 @@ impl<'r> Members<'r> {
         self.parameters.iter().map(attribute::parse).collect()
     }
 
-    pub(super) fn statement(&self) -> Result<Statement, Error> {
-        self.read(&mut self.parser(Dialect::DynamoDb)?)
+    pub(super) fn statement(&self, dialect: Dialect) -> Result<Statement, Error> {
+        self.read(&mut self.parser(dialect)?)
     }
 
     pub(super) fn parser(&self, dialect: Dialect) -> Result<Parser<'r>, Error> {
@@ -115,8 +115,8 @@ impl<'r> Members<'r> {
     }
 
     /// The statement, for a request that is not a transaction.
-    pub(super) fn independent_statement(&self) -> Result<Statement, Error> {
-        let statement = self.statement()?;
+    pub(super) fn independent_statement(&self, dialect: Dialect) -> Result<Statement, Error> {
+        let statement = self.statement(dialect)?;
         if matches!(statement.form, Form::Exists) {
             let message = "EXISTS can only be used in ExecuteTransaction write requests.";
             return Err(Error::validation(message));

@@ -10,10 +10,11 @@ use serde_json::{Value, json};
 use super::parser::MAX_NESTING;
 use super::statement::MAX_LENGTH;
 use super::*;
-use crate::Error;
 use crate::body::ItemJson;
 use crate::json::Json;
 use crate::key::tests::{hash_range, item};
+use crate::request::{OnItems, Request};
+use crate::{Error, OperationName, Region};
 
 const ITEM: &str = r#"{"p":{"S":"a"},"c":{"S":"b"},"n":{"N":"5"},"s":{"S":"it's"},"z":{"NULL":true},
     "ns":{"NS":["1"]},"m":{"M":{"l":{"L":[{"N":"1"},{"N":"2"}]}}}}"#;
@@ -48,9 +49,13 @@ fn table() -> Table {
 /// Executes a request on a table in which each key has [`ITEM`], and each range is empty. Returns
 /// the reads and the response. For a write, the response is the new item.
 fn run(request: &Value) -> Result<(String, Value), Error> {
+    run_on(request, false)
+}
+
+fn run_on(request: &Value, is_local: bool) -> Result<(String, Value), Error> {
     let (body, table) = (request.to_string(), table());
     let request = Json::parse(body.as_bytes())?;
-    let execute = ExecuteStatement::parse(&request)?;
+    let execute = ExecuteStatement::parse_with(&request, is_local)?;
     let Some(mut selection) = execute.select(&table)? else {
         let schema = &table.settings.schema;
         let new = match execute.write(schema)?.write(schema)?.action {
@@ -665,5 +670,93 @@ fn projections_in_a_transaction_keep_the_nesting() {
             json!({"Responses": [{"Item": expected}]}),
             "{columns}"
         );
+    }
+}
+
+#[test]
+fn a_page_of_local_reads_ten_keys_or_ranges() {
+    let keys = |count, before: &str, between| {
+        let keys = (0..count).map(|it| format!("{before}'{it:02}'"));
+        keys.collect::<Vec<_>>().join(between)
+    };
+    let listed = |count| format!("p IN [{}]", keys(count, "", ", "));
+    for (condition, limit, expected) in [
+        (listed(10) + " AND c = 'b'", None, &[10][..]),
+        (listed(24) + " AND c = 'b'", None, &[10, 10, 4]),
+        (listed(14) + " AND c = 'b' AND n = 6", None, &[10, 4]),
+        (listed(14) + " AND c = 'b'", Some(12), &[10, 4]),
+        (listed(14) + " AND c = 'b'", Some(6), &[6, 6, 2]),
+        (
+            listed(7) + " AND c IN ['a', 'b'] ORDER BY p DESC",
+            None,
+            &[10, 4],
+        ),
+        (keys(14, "p = ", " OR "), None, &[10, 4]),
+    ] {
+        let mut request = json!({"Statement": format!("SELECT * FROM abc WHERE {condition}")});
+        let (of_cluster, _) = run(&request).unwrap();
+        request["Limit"] = json!(limit);
+        let mut pages = Vec::new();
+        while pages.is_empty() || request["NextToken"].is_string() {
+            let (reads, page) = run_on(&request, true).unwrap();
+            pages.push(reads);
+            request["NextToken"] = page["NextToken"].clone();
+        }
+        let lengths: Vec<_> = pages.iter().map(|it| it.split(' ').count()).collect();
+        assert_eq!(lengths, expected, "{condition}");
+        assert_eq!(pages.join(" "), of_cluster, "{condition}");
+    }
+}
+
+/// The error of a statement alone, in a batch and in a transaction, as the server reads each.
+fn errors(statement: &Value, is_local: bool) -> [Option<Error>; 3] {
+    let requests = [
+        (OperationName::ExecuteStatement, statement.clone()),
+        (
+            OperationName::BatchExecuteStatement,
+            json!({"Statements": [statement]}),
+        ),
+        (
+            OperationName::ExecuteTransaction,
+            json!({"TransactStatements": [statement]}),
+        ),
+    ];
+    requests.map(|(operation, request)| {
+        let body = request.to_string();
+        let json = match Json::request(body.as_bytes(), Some(operation), |_| Ok(())) {
+            Ok(json) => json,
+            Err(error) => return Some(error),
+        };
+        match Request::parse(operation, &json, (Region::default(), is_local), &|| 1) {
+            Ok(Request::Items(OnItems::Statements(mut batch))) => batch.statements.remove(0).err(),
+            parsed => parsed.err(),
+        }
+    })
+}
+
+#[test]
+fn only_local_refuses_the_forms_that_dynamodb_lacks() {
+    let (remove, nested) = (Some("REMOVE a REMOVE b"), Some("nested literal"));
+    for (text, problem) in [
+        ("UPDATE abc REMOVE a, b WHERE p = ?", remove),
+        ("FROM abc WHERE p = ? SET x = 1 REMOVE a, b", remove),
+        (
+            "UPDATE abc SET x = 1, y = 2 REMOVE a REMOVE b WHERE p = ?",
+            None,
+        ),
+        ("INSERT INTO abc VALUE {'m': {'x': ?}}", nested),
+        ("INSERT INTO abc VALUE {'l': [?]}", nested),
+        ("INSERT INTO abc VALUE {'s': <<?>>}", nested),
+        ("UPDATE abc SET x = [{'y': ?}]", nested),
+        ("INSERT INTO abc VALUE {'m': {'x': [1]}, 'p': ?}", None),
+        ("UPDATE abc SET x = list_append(x, [?])", None),
+        ("SELECT * FROM abc WHERE (p IN [?])", None),
+    ] {
+        let statement = json!({"Statement": text, "Parameters": [{"S": "a"}]});
+        assert_eq!(errors(&statement, false), [None, None, None], "{text}");
+        for error in errors(&statement, true) {
+            let is_expected = error.map(|it| problem.is_some_and(|part| it.message.contains(part)));
+            assert_eq!(is_expected, problem.map(|_| true), "{text}");
+        }
     }
 }

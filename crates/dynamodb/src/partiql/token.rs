@@ -13,9 +13,22 @@ const SYMBOLS: [&str; 23] = [
 /// The grammar of a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Dialect {
+    /// That of a cluster. It also takes `REMOVE a, b`, and a `?` in a nested literal.
     DynamoDb,
+    /// That of `local`, which refuses these two forms as DynamoDB does.
+    Local,
     /// That of `minidynamo bulk`, which also has `||`.
     Bulk,
+}
+
+impl Dialect {
+    pub(super) fn of_server(is_local: bool) -> Self {
+        if is_local {
+            Self::Local
+        } else {
+            Self::DynamoDb
+        }
+    }
 }
 
 /// A part of a statement. Texts have no quotes around them, but quotes in them are still doubled.

@@ -6,6 +6,7 @@ use model::{Consistency, Image, TableName, limits};
 use super::columns::Columns;
 use super::item::Lookup;
 use super::statement::{Form, Members, Statement, duplicate_item};
+use super::token::Dialect;
 use crate::access::Right;
 use crate::body::{to_json, to_json_or_refuse};
 use crate::capacity::Units;
@@ -27,13 +28,19 @@ pub struct ExecuteTransaction {
 impl ExecuteTransaction {
     /// Reads a request.
     pub fn parse(request: &Json<'_>) -> Result<Self, Error> {
+        Self::parse_with(request, false)
+    }
+
+    /// `local` has a stricter grammar.
+    pub(crate) fn parse_with(request: &Json<'_>, is_local: bool) -> Result<Self, Error> {
         let members = Members::list(request, "TransactStatements", limits::MAX_BATCH_ITEMS)?;
         let token = member::text(request, "ClientRequestToken")?;
         if let Some(token) = token {
             member::check_length("ClientRequestToken", token.len(), limits::MAX_TOKEN_BYTES)?;
         }
         let wanted = Wanted::parse_capacity(request)?;
-        let statements = each(&members, parse_statement)?;
+        let dialect = Dialect::of_server(is_local);
+        let statements = each(&members, |it| parse_statement(it, dialect))?;
         if statements.iter().any(Statement::is_read) && !statements.iter().all(Statement::is_read) {
             return Err(Error::validation(
                 "ExecuteTransaction API does not support both read and write operations in the \
@@ -137,8 +144,8 @@ impl ExecuteTransaction {
     }
 }
 
-fn parse_statement(members: &Members<'_>) -> Result<Statement, Error> {
-    let statement = members.statement()?;
+fn parse_statement(members: &Members<'_>, dialect: Dialect) -> Result<Statement, Error> {
+    let statement = members.statement(dialect)?;
     if statement.names_index() {
         let message = "Reads on indices are not supported within transactions.";
         return Err(Error::validation(message));

@@ -18,7 +18,11 @@ impl Parser<'_> {
             if self.eat("SET") {
                 self.list(|parser| parser.assignment(&mut ops))?;
             } else if self.eat("REMOVE") {
-                ops.extend(self.list(Self::path)?.into_iter().map(Op::Remove));
+                let paths = self.list(Self::path)?;
+                if self.dialect == Dialect::Local && paths.len() > 1 {
+                    self.refuse("DynamoDB takes one path after REMOVE: write REMOVE a REMOVE b");
+                }
+                ops.extend(paths.into_iter().map(Op::Remove));
             } else if ops.is_empty() {
                 return Err(malformed("Expected data manipulation"));
             } else {

@@ -14,6 +14,7 @@ use crate::json::Json;
 use crate::partiql::ranges::Keys;
 use crate::partiql::reach::Verb;
 use crate::partiql::statement::{Members, Statement};
+use crate::partiql::token::Dialect;
 
 /// A global index of a statement's table. A local one has the table's partition key, so it spares no
 /// scan.
@@ -28,7 +29,10 @@ pub struct Candidate {
 /// Names the best index for an `ExecuteStatement` that scans its table. `None` if it does not scan
 /// the table, or if it would scan each index too.
 pub fn for_scan(request: &Json<'_>, schema: &KeySchema, indexes: &[Candidate]) -> Option<String> {
-    let statement = Members::parse(request).ok()?.statement().ok()?;
+    let statement = Members::parse(request)
+        .ok()?
+        .statement(Dialect::DynamoDb)
+        .ok()?;
     let ranges = Keys::new(schema, None).ranges(&statement.condition);
     if statement.names_index() || ranges.ok()?.is_some() {
         return None;
