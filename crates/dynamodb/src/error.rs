@@ -234,6 +234,14 @@ impl Error {
         ))
     }
 
+    /// Rewords an error in the parameters of a statement, whose text for too many levels is shorter.
+    pub(crate) fn of_parameter(self) -> Self {
+        if self == Self::too_deep() {
+            return Self::validation(UpdateError::TooDeep.to_string());
+        }
+        self
+    }
+
     /// An update can't be applied to the item.
     pub fn update_failed(error: UpdateError) -> Self {
         let exception = match error {

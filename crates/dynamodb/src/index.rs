@@ -156,7 +156,9 @@ fn check_parts(
     counts: fn(InvalidPart) -> bool,
 ) -> Result<(), Error> {
     let is_update = matches!(write.action, Action::Update(_));
-    for index in features.indexes() {
+    // If a global and a local index share the key, DynamoDB names the global one.
+    let global = features.global.iter().map(|global| &global.index);
+    for index in global.chain(&features.local) {
         let mut invalid = index.invalid_parts(item).into_iter();
         let Some((key, problem)) = invalid.find(|(_, problem)| counts(*problem)) else {
             continue;

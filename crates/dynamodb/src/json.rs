@@ -79,7 +79,16 @@ impl<'a> Json<'a> {
         mut reserve: impl FnMut(usize) -> Result<(), Error>,
     ) -> Result<Self, Error> {
         let items = Reader::with_limit(MAX_ENCODED_ITEM_BYTES);
-        read::object(body, Place::Request(operation), items, &mut reserve)
+        let json = read::object(body, Place::Request(operation), items, &mut reserve);
+        match operation {
+            // A parameter may have too many levels even for the parser of JSON.
+            Some(
+                OperationName::ExecuteStatement
+                | OperationName::BatchExecuteStatement
+                | OperationName::ExecuteTransaction,
+            ) => json.map_err(Error::of_parameter),
+            _ => json,
+        }
     }
 
     /// A number without a sign and without a fraction.

@@ -11,10 +11,11 @@ pub fn for_error(statement: &str, start: usize) -> Option<&'static str> {
     let (byte, _) = statement.char_indices().nth(start)?;
     let places = token::places(statement, Dialect::Bulk).ok()?;
     let blamed = places.iter().position(|place| place.start == byte)?;
-    // The parser takes the name of a function for an attribute, and stops at the parenthesis.
+    // After `SELECT`, the parser blames the name of a function. Elsewhere it may take the name for
+    // an attribute, and stop at the parenthesis.
     let (word, is_call) = match tokens.get(..=blamed)? {
         [.., Token::Word(word), Token::Symbol("(")] => (word, true),
-        [.., Token::Word(word)] => (word, false),
+        [.., Token::Word(word)] => (word, tokens.get(blamed + 1) == Some(&Token::Symbol("("))),
         [.., Token::Symbol("||")] => {
             return Some("there is no ||: only `minidynamo bulk` joins strings, in SET");
         }

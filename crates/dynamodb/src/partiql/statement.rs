@@ -2,13 +2,13 @@
 
 use std::ops::Range;
 
-use items::{EncodedItem, Program, Value};
+use items::{EncodedItem, Path, Program, Value};
 use model::{Consistency, Image, TableName, limits};
 
 use super::columns::Columns;
 use super::condition::Condition;
 use super::parser::Parser;
-use super::token::{self, Dialect, malformed};
+use super::token::{self, Dialect, Token, malformed};
 use crate::access::Right;
 use crate::json::Json;
 use crate::{Error, Exception, attribute, member, table_name};
@@ -85,7 +85,8 @@ impl<'r> Members<'r> {
     }
 
     pub(super) fn parameters(&self) -> Result<Vec<Value>, Error> {
-        self.parameters.iter().map(attribute::parse).collect()
+        let parse = |json| attribute::parse(json).map_err(Error::of_parameter);
+        self.parameters.iter().map(parse).collect()
     }
 
     pub(super) fn statement(&self, dialect: Dialect) -> Result<Statement, Error> {
@@ -212,7 +213,7 @@ impl Parser<'_> {
     fn select(&mut self) -> Result<(Source, Form, Condition), Error> {
         let mut columns = Columns::default();
         if !self.eat("*") {
-            let paths = self.list(Self::path)?;
+            let paths = self.list(Self::column)?;
             self.refuse_alias()?;
             columns = self.check(Columns::new(paths)).unwrap_or_default();
         }
@@ -224,6 +225,20 @@ impl Parser<'_> {
             order = self.list(Self::order)?;
         }
         Ok((source, Form::Select(columns, order), condition))
+    }
+
+    /// A selected path. A `SELECT` returns no results of functions.
+    fn column(&mut self) -> Result<Path, Error> {
+        if let Token::Word(name) = self.peek()
+            && self.at_name()
+            && self.eat_call().is_some()
+        {
+            let place = self.place_of(name);
+            return Err(Error::validation(format!(
+                "Unexpected path component at {place}"
+            )));
+        }
+        self.path()
     }
 
     fn order(&mut self) -> Result<Order, Error> {

@@ -296,7 +296,14 @@ fn statements_that_break_a_rule_are_refused() {
         ("SELECT * FROM abc WHERE s = 'a", "Unterminated quotes"),
         ("SELECT * FROM abc /*", "Unterminated comment"),
         ("SELECT m.inner FROM abc", "Unexpected keyword"),
-        ("SELECT COUNT(*) FROM abc", "wasn't well formed"),
+        (
+            "SELECT COUNT(*) FROM abc",
+            "Unexpected path component at 1:8:5",
+        ),
+        (
+            "SELECT n,\n size (s) FROM abc",
+            "Unexpected path component at 2:2:4",
+        ),
         ("SELECT * FROM abc x", "Aliasing is not supported"),
         ("SELECT n, m.n FROM abc", "Duplicate identifiers"),
         ("SELECT * FROM abc WHERE p = ?", "Number of parameters"),
@@ -517,6 +524,7 @@ fn an_error_has_its_place() {
     for marked in [
         "|SELEC| * FROM abc",
         "SELECT * |FORM| abc",
+        "SELECT a, |max|(b) FROM abc",
         "SELECT * FROM abc WHERE||  ",
         "SELECT * FROM abc WHERE a = 'ü😀' |b|",
         "SELECT * FROM abc -- a\n WHERE |value| = 1",
@@ -758,5 +766,33 @@ fn only_local_refuses_the_forms_that_dynamodb_lacks() {
             let is_expected = error.map(|it| problem.is_some_and(|part| it.message.contains(part)));
             assert_eq!(is_expected, problem.map(|_| true), "{text}");
         }
+    }
+}
+
+#[test]
+fn a_parameter_with_too_many_levels_gets_the_short_text() {
+    for levels in [34, 100] {
+        let deep = (0..levels).fold(json!({"N": "1"}), |inner, _| json!({"L": [inner]}));
+        let statement = json!({"Statement": "UPDATE abc SET x = ?", "Parameters": [deep]});
+        for error in errors(&statement, false) {
+            let message = error.unwrap().message;
+            let text = message.trim_start_matches("Validation failed in TransactStatements[0]: ");
+            assert_eq!(text, "Nesting Levels have exceeded supported limits");
+        }
+    }
+}
+
+#[test]
+fn a_bad_key_of_a_local_and_a_global_index_is_blamed_on_the_global_one() {
+    let mut table = table();
+    table.features.global[0].index.sort = table.features.local[0].sort.clone();
+    for value in ["1", "''"] {
+        let text = format!("INSERT INTO abc VALUE {{'p': 'a', 'c': 'b', 'l': {value}}}");
+        let writes = transaction(&text)
+            .writes(|_| Some(&table.settings.schema))
+            .unwrap();
+        let write = writes.actions[0].write(&table.settings.schema).unwrap();
+        let error = crate::index::check(&write, &table.features).unwrap_err();
+        assert!(error.message.contains("IndexName: global"), "{error}");
     }
 }
