@@ -17,7 +17,7 @@ import { address, go } from "../page.js";
 export function withTable(page, name, open) {
   return () =>
     describeTable(name).then(
-      (table) => page.isOpen && !document.querySelector("dialog") && open(table),
+      (table) => page.isOpen && !document.querySelector("dialog[open]") && open(table),
       (error) => toast(sentence(error)),
     );
 }
