@@ -42,7 +42,7 @@ function showGone(page, name) {
   if (draft) return page.root.append(unsaved(draft));
   page.poll(h("div"), async () => {
     await describeTable(name);
-    if (page.isOpen) go(page.hash);
+    if (page.isOpen && location.hash === page.hash) go(page.hash);
     return 2000;
   });
 }
