@@ -33,7 +33,7 @@ GROUPS = {
     "chromium": ["minidynamo/e2e console::"],
     "haproxy": ["minidynamo/e2e three_machines::"],
     "machines": ["minidynamo/e2e three_machines::"],
-    "garage": ["minidynamo/e2e backups::.*_s3_"],
+    "garage": ["minidynamo/e2e backups::.*_s3_", "minidynamo/e2e console::cluster::"],
     "postgres": ["minidynamo/e2e guides::postgres_"],
     "helm": ["minidynamo/e2e pods::"],
     "kubernetes": ["minidynamo/e2e pods::"],
@@ -43,7 +43,7 @@ PROGRAMS = {
     "zookeeper": ["java", "openssl"],
     "system": ["curl", "ip", "pgrep", "readelf", "strace", "xz"],
     "clients": ["aws", "node", "npm"],
-    "chromium": ["chromium"],
+    "chromium": ["certutil", "chromium"],
 }
 # These need all processors.
 ALONE = "minidynamo/e2e (pods|snapshot|three_machines)::|zookeeper/zookeeper distance::"
