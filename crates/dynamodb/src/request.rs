@@ -103,11 +103,12 @@ pub enum OnBackups<'r> {
 impl<'r> Request<'r> {
     /// Only `local` takes replicas in any region, encryption with keys, and a new table's policy.
     /// It also refuses some queries and statements that only a cluster takes, as DynamoDB does.
+    /// `clock` returns the time in milliseconds.
     pub fn parse(
         operation: Name,
         json: &'r Json<'r>,
         (region, is_local): (Region<'_>, bool),
-        now_millis: &dyn Fn() -> u64,
+        clock: &dyn Fn() -> u64,
     ) -> Result<Self, Error> {
         use Kind::{Export, Import};
         use {OnBackups as B, OnItems as I, OnTables as T};
@@ -140,11 +141,7 @@ impl<'r> Request<'r> {
                 json, is_local,
             )?)),
 
-            Name::CreateTable => tables(T::Create(CreateTable::parse_with(
-                json,
-                now_millis(),
-                local,
-            )?)),
+            Name::CreateTable => tables(T::Create(CreateTable::parse_with(json, clock(), local)?)),
             Name::UpdateTable => {
                 tables(T::Update(UpdateTable::parse_with(json, region, is_local)?))
             }
@@ -158,11 +155,10 @@ impl<'r> Request<'r> {
             Name::ListTagsOfResource => tables(T::ListTags(resource()?, tags::consistency(json)?)),
             Name::ListStreams => tables(T::ListStreams(ListStreams::parse(json)?)),
             Name::DescribeStream => tables(T::DescribeStream(DescribeStream::parse(json)?)),
-            Name::GetShardIterator => tables(T::GetShardIterator(GetShardIterator::parse(
-                json,
-                now_millis(),
-            )?)),
-            Name::GetRecords => tables(T::GetRecords(GetRecords::parse(json, now_millis())?)),
+            Name::GetShardIterator => {
+                tables(T::GetShardIterator(GetShardIterator::parse(json, clock())?))
+            }
+            Name::GetRecords => tables(T::GetRecords(GetRecords::parse(json, clock())?)),
             Name::DescribeContributorInsights => {
                 tables(T::DescribeOff(name()?, member::text(json, "IndexName")?))
             }
