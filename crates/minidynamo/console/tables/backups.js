@@ -3,7 +3,7 @@
 import { about, dynamodb, may } from "../api.js";
 import { ask, askToDelete, toast } from "../dialogs.js";
 import { badge, button, dataTable, empty, field, h, loading, patch, select } from "../dom.js";
-import { age, bytes, moment } from "../format.js";
+import { age, bytes, moment, sentence } from "../format.js";
 import { address, go } from "../page.js";
 import { nameInput } from "./forms.js";
 
@@ -130,7 +130,10 @@ function row(backup, changed) {
   const facts = [
     [name, remark && h("p", { class: "hint remark" }, remark)],
     backup.TableName,
-    badge(status.toLowerCase(), status === "AVAILABLE" ? "good" : status === "FAILED" ? "bad" : "warning"),
+    [
+      badge(status.toLowerCase(), status === "AVAILABLE" ? "good" : status === "FAILED" ? "bad" : "warning"),
+      backup.FailureMessage && h("p", { class: "hint remark" }, sentence(backup.FailureMessage)),
+    ],
     h("span", { title: moment(time) }, age(time)),
     bytes(backup.BackupSizeBytes ?? 0),
   ];

@@ -86,9 +86,10 @@ function restore({ table, state, periods, trouble, stored, origin, isNameFree })
   // A restore first stores the newest changes of a table that writes its history.
   const endOf = (/** @type {number} */ time) => (!stored && time === last ? Infinity : time);
   const latest = stored ? "the latest one" : "now";
-  // The latest time of a locked history is not known, so the user must choose one.
-  const time = timeField("Time to restore", { ifEmpty: state === "locked" ? undefined : latest });
-  const ranges = periods.map(({ EarliestRestorableDateTime: from, LatestRestorableDateTime: until }) => `from ${utc(from)} until ${endOf(until) === Infinity ? "now" : utc(until)}`);
+  // The router does not say which times of a table's present history are locked. They may be the newest ones.
+  const mayLackLatest = stored ? state === "locked" : Boolean(trouble);
+  const time = timeField("Time to restore", { ifEmpty: mayLackLatest ? undefined : latest });
+  const ranges = periods.map(({ EarliestRestorableDateTime: from, LatestRestorableDateTime: until }) => `from ${utc(from)} until ${endOf(until) === Infinity && !mayLackLatest ? "now" : utc(until)}`);
   const offer = `The history has the times ${ranges.join(", and ")}.`;
   const content = [h("p", {}, offer), trouble && h("p", { class: "notice warning" }, sentence(trouble)), time.element, field("Name of the new table", name), h("p", { class: "hint" }, RESTORE_HINT)];
   ask({ title: `Restore ${table}${origin ? ` (${origin})` : ""}`, submit: "Restore" }, content, async () => {

@@ -18,11 +18,12 @@ const FIRST_PERIOD_SECONDS = 30 * 60;
  * @param {import("../page.js").Page} page
  * @param {string} name
  * @param {import("../tables/recovery.js").Period} history
+ * @param {boolean} isLocked Some times are locked, perhaps the newest ones.
  * @param {HTMLElement} results
  */
-function periodForm(page, name, { EarliestRestorableDateTime: earliest, LatestRestorableDateTime: latest }, results) {
+function periodForm(page, name, { EarliestRestorableDateTime: earliest, LatestRestorableDateTime: latest }, isLocked, results) {
   const from = timeField("From", { first: Math.max(earliest, Math.floor(latest) - FIRST_PERIOD_SECONDS) });
-  const until = timeField("Until", { ifEmpty: "now" });
+  const until = timeField("Until", isLocked ? { first: latest } : { ifEmpty: "now" });
   const hint = h("span", { class: "hint apart" }, `The history begins at ${utc(earliest)}. The cluster reads a full copy of the table, however short the period is.`);
   let running = new AbortController();
   page.closed.addEventListener("abort", () => running.abort());
@@ -65,5 +66,5 @@ export async function changesView(page, name) {
     return show(content, empty("The history offers no time yet", reason, h("br"), button("Look again", reload)));
   }
   const lock = locked && h("p", { class: "notice warning" }, `Some times are locked. ${sentence(locked)}`);
-  return content.replaceWith(card("Period", null, lock, periodForm(page, name, periods[periods.length - 1], results)));
+  return content.replaceWith(card("Period", null, lock, periodForm(page, name, periods[periods.length - 1], Boolean(locked), results)));
 }

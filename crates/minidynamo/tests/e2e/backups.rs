@@ -3,7 +3,7 @@
 mod bank;
 #[path = "../../../objects/tests/stores/contract.rs"]
 mod contract;
-mod garage;
+pub(crate) mod garage;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -21,9 +21,9 @@ use crate::support::{
 const WITHIN: Duration = Duration::from_secs(60);
 
 /// What routers need to reach a backup store.
-struct Place {
-    url: String,
-    variables: Vec<(String, String)>,
+pub(crate) struct Place {
+    pub(crate) url: String,
+    pub(crate) variables: Vec<(String, String)>,
 }
 
 async fn prepare() -> Cluster {

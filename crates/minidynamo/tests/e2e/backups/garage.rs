@@ -14,7 +14,7 @@ fn program() -> String {
     path.display().to_string()
 }
 
-pub(super) struct Garage {
+pub(crate) struct Garage {
     pub(super) process: Process,
     configuration: String,
     port: u16,
@@ -22,7 +22,7 @@ pub(super) struct Garage {
 
 impl Garage {
     /// Says that the test is skipped, if not.
-    pub(super) fn is_installed() -> bool {
+    pub(crate) fn is_installed() -> bool {
         let exists = Path::new(&program()).exists();
         if !exists {
             skip::because("it needs garage, which scripts/test installs with micromamba");
@@ -31,7 +31,7 @@ impl Garage {
     }
 
     /// Starts a server with the bucket `backups`.
-    pub(super) async fn start(directory: &Directory) -> Self {
+    pub(crate) async fn start(directory: &Directory) -> Self {
         let (root, port, rpc_port) = (directory.path().display(), free_port(), free_port());
         let configuration = format!("{root}/garage.toml");
         let settings = format!(
@@ -84,7 +84,7 @@ impl Garage {
         .await
     }
 
-    pub(super) fn place(&self) -> Place {
+    pub(crate) fn place(&self) -> Place {
         Place {
             url: "s3://backups/of/bank".to_owned(),
             variables: self.variables(SECRET),
