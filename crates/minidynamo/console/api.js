@@ -44,7 +44,7 @@
  */
 
 /** What the router says about itself. The console fills it before it shows a view. */
-export const about = { keys: false, version: "", controls: false, in_memory: false, backup_store: false };
+export const about = { keys: false, version: "", controls: false, in_memory: false, backup_store: false, upload_bytes: 0 };
 
 /** An error of the router, or the lack of an answer. */
 export class Failure extends Error {
@@ -134,6 +134,7 @@ export async function request(path, options) {
   }
   const { reason, message, details } = JSON.parse(text).error;
   if (reason === "UNAUTHENTICATED" && isSignedIn()) dispatchEvent(new Event("keyrefused"));
+  if (reason === "TABLE_NOT_FOUND") dispatchEvent(new Event("tablenotfound"));
   throw new Failure(reason, message, details);
 }
 
@@ -145,7 +146,9 @@ export async function request(path, options) {
  */
 export async function call(command, body = {}, options = {}) {
   const headers = { "x-minidynamo-console": "1", ...key };
-  return JSON.parse(await request(`api/${command}`, { method: "POST", headers, body: JSON.stringify(body), ...options }));
+  const answer = await request(`api/${command}`, { method: "POST", headers, body: JSON.stringify(body), ...options });
+  // The operations that change tags answer with an empty body.
+  return JSON.parse(answer || "{}");
 }
 
 /**
@@ -172,8 +175,9 @@ export async function listTables() {
  */
 export async function describeTable(name) {
   const { Table } = await dynamodb("DescribeTable", { TableName: name });
-  if (!Table.KeySchema) throw new Failure("TABLE_NOT_READY", `The table ${name} is being deleted.`);
-  return Table;
+  if (Table.KeySchema) return Table;
+  dispatchEvent(new Event("tablenotfound"));
+  throw new Failure("TABLE_NOT_READY", `The table ${name} is being deleted.`);
 }
 
 /**

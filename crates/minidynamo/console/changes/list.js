@@ -3,7 +3,7 @@
 import { badge, button, card, checkbox, dataTable, h, input, patch, show } from "../dom.js";
 import { compare, count, number } from "../format.js";
 import { keyNames } from "../items/requests.js";
-import { TYPES, keysFirst, preview, typeOf } from "../items/values.js";
+import { TYPES, keysFirst, preview, quotedPreview, typeOf } from "../items/values.js";
 import { commandBlock, commandLine } from "../shell.js";
 import { utc } from "../time.js";
 import { Row, needChoice } from "./row.js";
@@ -19,7 +19,7 @@ const MOST_DIFFERENCES = 8;
 function valueOf(value) {
   if (!value) return h("small", {}, "absent");
   const type = typeOf(value);
-  return h("span", { class: `value type-${type}`, title: `${TYPES[type][0]}: ${preview(value, 1000)}` }, type === "S" ? `"${preview(value, 60)}"` : preview(value, 60));
+  return h("span", { class: `value type-${type}`, title: `${TYPES[type][0]}: ${preview(value, 1000)}` }, quotedPreview(value, 60));
 }
 
 /**
