@@ -145,6 +145,25 @@ impl Reason {
         )
     }
 
+    /// Whether the client has caused the error. Such a request counts as *refused*. With any other
+    /// error, it counts as *failed*.
+    pub fn is_refusal(self) -> bool {
+        matches!(
+            self,
+            Self::ConditionFailed
+                | Self::IdempotencyMismatch
+                | Self::InvalidRequest
+                | Self::PermissionDenied
+                | Self::TableAlreadyExists
+                | Self::TableNotFound
+                | Self::TableNotReady
+                | Self::TooFewNodes
+                | Self::TransactionCancelled
+                | Self::TransactionConflict
+                | Self::Unauthenticated
+        )
+    }
+
     /// Whether the attempt that returned this error certainly had no effect. Earlier attempts of
     /// the same request may have had one.
     pub fn certainly_not_applied(self) -> bool {

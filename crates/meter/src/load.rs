@@ -30,7 +30,9 @@ pub struct Load {
     pub reads: u64,
     /// The number of writes.
     pub writes: u64,
-    /// How many of both have failed.
+    /// How many of both have ended with an error, or were cancelled.
+    pub errors: u64,
+    /// Those errors that the client has not caused.
     pub failures: u64,
     /// The size of what was read or written.
     pub bytes: u64,
@@ -68,6 +70,7 @@ impl Load {
     pub(crate) fn add_times(&mut self, other: Self, times: u64) {
         self.reads += times * other.reads;
         self.writes += times * other.writes;
+        self.errors += times * other.errors;
         self.failures += times * other.failures;
         self.bytes += times * other.bytes;
         self.work += times * other.work;

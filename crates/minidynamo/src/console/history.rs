@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use api::Reason;
 use locks::Mutex;
 use router::RequestMetrics;
 use serde::Serialize;
@@ -18,21 +19,11 @@ const INTERVAL: Duration = Duration::from_secs(2);
 const MOST_POINTS: usize = 3600 / INTERVAL.as_secs() as usize;
 
 const WRITES: [&str; 4] = ["put", "update", "delete", "transact_write"];
-/// The outcomes that a client has caused.
-const REFUSALS: [&str; 12] = [
-    "cancelled",
-    "CONDITION_FAILED",
-    "IDEMPOTENCY_MISMATCH",
-    "INVALID_REQUEST",
-    "PERMISSION_DENIED",
-    "TABLE_ALREADY_EXISTS",
-    "TABLE_NOT_FOUND",
-    "TABLE_NOT_READY",
-    "TOO_FEW_NODES",
-    "TRANSACTION_CANCELLED",
-    "TRANSACTION_CONFLICT",
-    "UNAUTHENTICATED",
-];
+
+/// Whether a client has caused the outcome.
+fn is_refusal(outcome: &str) -> bool {
+    outcome == "cancelled" || Reason::from_name(outcome).is_some_and(Reason::is_refusal)
+}
 
 /// What happened in one interval. Rates are a second, and percentiles in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
@@ -73,7 +64,7 @@ impl Reading {
                 } else if request.operation != "refused" {
                     sum.reads += count;
                 }
-                if REFUSALS.contains(&outcome) {
+                if is_refusal(outcome) {
                     sum.refused += count;
                 } else if outcome != "ok" {
                     sum.failed += count;

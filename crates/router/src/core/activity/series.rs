@@ -100,7 +100,7 @@ impl TableSeries {
             table: table.to_owned(),
             reads: self.load.reads,
             writes: self.load.writes,
-            failures: self.load.failures,
+            failures: self.load.errors,
             errors: Cause::NAMES.into_iter().zip(self.errors).collect(),
             read_units: self.units.read,
             write_units: self.units.write,

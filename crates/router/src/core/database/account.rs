@@ -145,6 +145,8 @@ struct Line<'a, T> {
     shard: u32,
     /// `None` while it needs another attempt.
     result: Option<Result<T, Error>>,
+    /// The reason of its error. It stays when the caller has taken the result.
+    reason: Option<Reason>,
     /// When it got its result.
     ended: Option<Instant>,
     /// The bytes that the shards have read for it. `None` unless it has succeeded.
@@ -362,6 +364,7 @@ impl<'a, T> Bill<'a, T> {
                 subject,
                 shard: 0,
                 ended: admitted.is_err().then_some(begun),
+                reason: admitted.as_ref().err().map(|error| error.reason),
                 result: admitted.err().map(Err),
                 bytes: None,
                 items: None,
@@ -425,6 +428,7 @@ impl<'a, T> Line<'a, T> {
                 units::TRANSACTION * units::read(bytes, Consistency::Strong)
             });
         }
+        self.reason = result.as_ref().err().map(|error| error.reason);
         self.result = Some(result.map(|(value, _)| value));
         self.ended = Some(now);
     }

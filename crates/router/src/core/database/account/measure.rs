@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use api::Reason;
 use meter::Load;
 use model::{Key, KeyHash, Scan, Write};
 use tokio::time::Instant;
@@ -12,7 +13,7 @@ use crate::core::activity::slow::Step;
 use crate::core::activity::{Counter, Part, Target};
 
 impl<T> Drop for Bill<'_, T> {
-    /// An operation without a success counts as failed.
+    /// An operation without a success counts as an error.
     fn drop(&mut self) {
         let Some(visit) = self.call.caller.visit() else {
             return;
@@ -48,7 +49,8 @@ fn count<T>(counter: &mut Counter<'_>, line: &Line<'_, T>, took: Duration) {
     let table = subject.table();
     let read = line.bytes;
     let items = line.items.unwrap_or_default();
-    let written = |write: &Write| load_of(Load::write, read.map(|_| write.sent_bytes()), took);
+    let one = |kind: fn(usize) -> Load, bytes| load_of(kind, bytes, line.reason, took);
+    let written = |write: &Write| one(Load::write, read.map(|_| write.sent_bytes()));
     let part = match subject {
         Subject::Get(_, key, _) => Part::PartitionKey(&key.partition),
         Subject::Page(_, _, scan, _) => start(scan),
@@ -64,7 +66,7 @@ fn count<T>(counter: &mut Counter<'_>, line: &Line<'_, T>, took: Duration) {
         }
         Subject::TransactGet(keys) => {
             for (table, key) in keys {
-                let load = load_of(Load::read, read.map(|bytes| bytes / keys.len()), took);
+                let load = one(Load::read, read.map(|bytes| bytes / keys.len()));
                 let share = units / keys.len() as f64;
                 counter.count(item(table.name(), key), load, share, items);
             }
@@ -84,7 +86,7 @@ fn count<T>(counter: &mut Counter<'_>, line: &Line<'_, T>, took: Duration) {
         entries: subject.index().map(|it| it.entries),
         part,
     };
-    counter.count(target, load_of(Load::read, read, took), units, items);
+    counter.count(target, one(Load::read, read), units, items);
 }
 
 fn item<'a>(table: &'a str, key: &'a Key) -> Target<'a> {
@@ -103,11 +105,39 @@ fn start(scan: &Scan) -> Part<'_> {
     }
 }
 
-/// One request. `bytes` is `None` if it has failed.
-fn load_of(kind: fn(usize) -> Load, bytes: Option<usize>, took: Duration) -> Load {
+/// One request. `bytes` is `None` unless it has succeeded, and `reason` is that of its error.
+fn load_of(
+    kind: fn(usize) -> Load,
+    bytes: Option<usize>,
+    reason: Option<Reason>,
+    took: Duration,
+) -> Load {
     Load {
-        failures: bytes.is_none().into(),
+        errors: bytes.is_none().into(),
+        failures: reason.is_some_and(|it| !it.is_refusal()).into(),
         micros: took.as_micros() as u64,
         ..kind(bytes.unwrap_or(0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_error_that_the_client_has_not_caused_is_a_failure() {
+        for (bytes, reason, errors, failures) in [
+            (Some(10), None, 0, 0),
+            // The client has left.
+            (None, None, 1, 0),
+            (None, Some(Reason::InvalidRequest), 1, 0),
+            (None, Some(Reason::ConditionFailed), 1, 0),
+            (None, Some(Reason::Overloaded), 1, 1),
+            (None, Some(Reason::NoQuorum), 1, 1),
+        ] {
+            let load = load_of(Load::write, bytes, reason, Duration::ZERO);
+            assert_eq!(load.errors, errors, "{reason:?}");
+            assert_eq!(load.failures, failures, "{reason:?}");
+        }
     }
 }
