@@ -27,6 +27,13 @@ impl TableName {
     pub fn as_str(&self) -> &str {
         &self.0
     }
+
+    /// `TABLE.INDEX`, if the name has the form of an index table's. It is for messages, because only
+    /// [`Table::is_index`] is certain.
+    pub fn index_label(&self) -> Option<&str> {
+        let (label, id) = self.0.rsplit_once(INDEX_MARK)?;
+        id.parse::<TableId>().is_ok().then_some(label)
+    }
 }
 
 impl TryFrom<String> for TableName {

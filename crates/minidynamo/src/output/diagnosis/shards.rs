@@ -1,6 +1,7 @@
 //! Problems of shards, of their replicas and of their data.
 
 use api::v1::{FileChecks, NoticeTopic, StatusResponse};
+use model::TableName;
 
 use super::{Finding, lines, named, noticed, processes};
 use crate::output::status::file_checks;
@@ -16,7 +17,7 @@ pub(super) fn unavailable(status: &StatusResponse) -> Option<Finding> {
         (why, problem.shard)
     });
     let reasons = by_reason(shards, |(table, reason, detail), shards| {
-        format!("table {table} {reason} in {shards}: {detail}\n")
+        format!("{} {reason} in {shards}: {detail}\n", table_or_index(table))
     });
     let down = processes::down_addresses(status);
     let cure = if down.is_empty() {
@@ -29,6 +30,15 @@ pub(super) fn unavailable(status: &StatusResponse) -> Option<Finding> {
         details: lines(&reasons),
         advice: format!("{cure}, or see docs/operating/failing-shards.md."),
     })
+}
+
+/// Names an index as its user knows it, and not by the table that holds its entries.
+fn table_or_index(table: &str) -> String {
+    let name = table.parse::<TableName>().ok();
+    match name.as_ref().and_then(TableName::index_label) {
+        Some(index) => format!("index {index}"),
+        None => format!("table {table}"),
+    }
 }
 
 pub(super) fn undecidable_transactions(status: &StatusResponse) -> Option<Finding> {
@@ -116,4 +126,20 @@ pub(super) fn badly_placed(status: &StatusResponse) -> Option<Finding> {
         "tables are BADLY PLACED in the zones",
         "Check the zones and the tables' homes: see docs/reference/status.md#zones.",
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_index_has_the_name_that_its_user_knows() {
+        for (table, expected) in [
+            ("shop.by-day.index-9270f43e00c0ffee", "index shop.by-day"),
+            ("shop.index-2", "table shop.index-2"),
+            ("shop", "table shop"),
+        ] {
+            assert_eq!(table_or_index(table), expected);
+        }
+    }
 }

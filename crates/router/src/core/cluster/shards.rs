@@ -195,11 +195,15 @@ fn problem(replicas: &[Option<&ReplicaStatus>]) -> Option<(Reason, String)> {
     {
         return Some((Reason::Corruption, format!("{counted}: {detail}")));
     }
-    let no_quorum = answering.iter().any(|replica| replica.no_quorum);
-    if working < majority || no_quorum {
+    if working < majority {
         return Some((Reason::NoQuorum, counted));
     }
-    Some((Reason::NoLeader, counted))
+    if answering.iter().any(|replica| replica.no_quorum) {
+        let detail = format!("{counted}, but one of them reaches no majority");
+        return Some((Reason::NoQuorum, detail));
+    }
+    let detail = format!("{counted}, but have not elected a leader yet");
+    Some((Reason::NoLeader, detail))
 }
 
 #[cfg(test)]
@@ -249,6 +253,21 @@ mod tests {
             },
             ..ReplicaStatus::default()
         }
+    }
+
+    #[test]
+    fn the_detail_says_why_enough_replicas_do_not_serve() {
+        let follower = replica(ReplicaState::Follower, false);
+        let lonely = replica(ReplicaState::Leader, true);
+        let detail = |first| problem(&[Some(first), Some(&follower), None]).unwrap().1;
+        assert_eq!(
+            detail(&follower),
+            "2 of 3 replicas work and answer, but have not elected a leader yet"
+        );
+        assert_eq!(
+            detail(&lonely),
+            "2 of 3 replicas work and answer, but one of them reaches no majority"
+        );
     }
 
     #[test]
