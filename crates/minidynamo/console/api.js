@@ -43,7 +43,7 @@
  *   StreamSpecification?: {StreamEnabled: boolean, StreamViewType: string}}} Table
  */
 
-/** What the router says about itself. The console fills it before it shows a view. */
+/** What the router says about itself. The console fills it before it shows a view, and keeps it up to date. */
 export const about = { keys: false, version: "", controls: false, in_memory: false, backup_store: false, upload_bytes: 0 };
 
 /** An error of the router, or the lack of an answer. */
@@ -84,14 +84,10 @@ let holder;
  */
 export async function signIn(id, secret) {
   const bytes = new TextEncoder().encode(`${id}:${secret}`);
-  key = { authorization: `Basic ${btoa(String.fromCodePoint(...bytes))}` };
-  try {
-    const { right, policies } = await call("whoami");
-    holder = { id, right, policies };
-  } catch (error) {
-    signOut();
-    throw error;
-  }
+  const offered = { authorization: `Basic ${btoa(String.fromCodePoint(...bytes))}` };
+  const { right, policies } = await post("whoami", {}, offered);
+  key = offered;
+  holder = { id, right, policies };
 }
 
 export function signOut() {
@@ -115,6 +111,11 @@ export function isSignedIn() {
   return "authorization" in key;
 }
 
+/** Whether the router demands a key, and the page has none. */
+export function needsKey() {
+  return about.keys && !isSignedIn();
+}
+
 /**
  * @param {string} path
  * @param {RequestInit} [options]
@@ -133,22 +134,38 @@ export async function request(path, options) {
     throw new Failure("FAILED", `The router answered ${response.status}: ${text.slice(0, 200)}`);
   }
   const { reason, message, details } = JSON.parse(text).error;
-  if (reason === "UNAUTHENTICATED" && isSignedIn()) dispatchEvent(new Event("keyrefused"));
   if (reason === "TABLE_NOT_FOUND") dispatchEvent(new Event("tablenotfound"));
   throw new Failure(reason, message, details);
 }
 
 /**
  * @param {string} command
+ * @param {object} body
+ * @param {typeof key} credentials
+ * @param {RequestInit} [options]
+ */
+async function post(command, body, credentials, options) {
+  const headers = { "x-minidynamo-console": "1", ...credentials };
+  const answer = await request(`api/${command}`, { method: "POST", headers, body: JSON.stringify(body), ...options });
+  // The operations that change tags answer with an empty body.
+  return JSON.parse(answer || "{}");
+}
+
+/**
+ * If the router refuses the key in use, the window also gets the event `keyrefused`, with the error as its detail.
+ * @param {string} command
  * @param {object} [body]
  * @param {RequestInit} [options]
  * @returns {Promise<any>}
  */
 export async function call(command, body = {}, options = {}) {
-  const headers = { "x-minidynamo-console": "1", ...key };
-  const answer = await request(`api/${command}`, { method: "POST", headers, body: JSON.stringify(body), ...options });
-  // The operations that change tags answer with an empty body.
-  return JSON.parse(answer || "{}");
+  const used = key;
+  try {
+    return await post(command, body, used, options);
+  } catch (error) {
+    if (hasReason(error, "UNAUTHENTICATED") && used === key && isSignedIn()) dispatchEvent(new CustomEvent("keyrefused", { detail: error }));
+    throw error;
+  }
 }
 
 /**

@@ -44,7 +44,7 @@ export function chart(title, unit, points, series) {
   });
   const legend = series.map(([name, colour]) => {
     const value = last?.[name] ?? null;
-    return h("span", { class: `key ${colour}` }, h("strong", {}, value === null ? "–" : short(value)), ` ${name}`);
+    return h("span", { class: `key ${colour}` }, h("strong", { class: "present" }, value === null ? "–" : short(value)), ` ${name}`);
   });
   const grid = svg("path", { class: "grid", d: [0, HEIGHT / 2, HEIGHT].map((y) => `M0 ${y}H${WIDTH}`).join("") });
   const picture = svg("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none" }, grid, lines.reverse());
@@ -59,7 +59,7 @@ export function chart(title, unit, points, series) {
       { class: "plot", "aria-hidden": "true" },
       axis("values", [top, top / 2, 0].map(short)),
       picture,
-      axis("times", [ago(span), ago(span / 2), "now"]),
+      axis("times present", [ago(span), ago(span / 2), "now"]),
     ),
   );
 }

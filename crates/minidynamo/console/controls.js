@@ -1,6 +1,6 @@
 // What the controls for tests do to the server at present. The console only reads them.
 
-import { about, call, isSignedIn, may } from "./api.js";
+import { about, call, may, needsKey } from "./api.js";
 import { badge, h, patch } from "./dom.js";
 import { count, number } from "./format.js";
 import { preview } from "./items/values.js";
@@ -16,11 +16,11 @@ const MOST_RULES = 5;
 const ERROR_EFFECTS = ["throttle", "fail", "lose-answer", "conflict", "cancel", "failed-statement"];
 
 /** All views share it, so the page does not jump when the view changes. */
-const banner = h("aside", { id: "controls", class: "notice first", "aria-label": "Controls for tests" });
+const banner = h("aside", { id: "controls", class: "notice first live", "aria-label": "Controls for tests" });
 
 /** Whether the server has controls, and the key may read them. */
 export function hasControls() {
-  return about.controls && (!about.keys || isSignedIn()) && may("operator");
+  return about.controls && !needsKey() && may("operator");
 }
 
 /** @returns {Promise<Controls | undefined>} */
@@ -82,12 +82,12 @@ function bannerContent({ rough, roughEffects, paused, throttle, expiry, holds, f
  * @param {import("./page.js").Page} page
  */
 export function controlsBanner(page) {
-  if (!hasControls()) return undefined;
-  // The view itself says so if the router does not answer.
-  page.poll(h("div"), async () => {
-    const controls = await readControls().catch(() => undefined);
+  // The view shows its own errors.
+  const errors = h("div", { hidden: true });
+  page.poll(errors, async () => {
+    const controls = await readControls();
     patch(banner, controls && bannerContent(controls));
     return 2000;
   });
-  return banner;
+  return [errors, banner];
 }

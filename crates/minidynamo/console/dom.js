@@ -78,6 +78,8 @@ export function patch(parent, ...children) {
  * @param {Element} next
  */
 function patchElement(old, next) {
+  // The user decides whether it is open.
+  if (old instanceof HTMLDetailsElement) next.toggleAttribute("open", old.open);
   for (const name of old.getAttributeNames()) if (!next.hasAttribute(name)) old.removeAttribute(name);
   for (const { name, value } of next.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
   if (old instanceof HTMLElement && next instanceof HTMLElement) old.onclick = next.onclick;
@@ -156,18 +158,20 @@ export function card(title, actions, ...content) {
 }
 
 /**
- * A table that scrolls sideways on a small screen. The first cell of a row names it.
+ * A table that scrolls sideways if it must. The first cell of a row names it.
+ * On a small screen, the style sheet makes each row a block, in which the cells have their own labels.
  * @param {string} label
  * @param {(string | {number: string})[]} columns
  * @param {Child[][]} rows
  */
 export function dataTable(label, columns, rows) {
   const align = (/** @type {number} */ column) => (typeof columns[column] === "string" ? undefined : "number");
-  const head = columns.map((it, column) => h("th", { scope: "col", class: align(column) }, typeof it === "string" ? it : it.number));
+  const titles = columns.map((it) => (typeof it === "string" ? it : it.number));
+  const head = titles.map((title, column) => h("th", { scope: "col", class: align(column) }, title));
   const cell = (/** @type {Child} */ content, /** @type {number} */ column) =>
-    column === 0 ? h("th", { scope: "row" }, content) : h("td", { class: align(column) }, content);
+    column === 0 ? h("th", { scope: "row" }, content) : h("td", { class: align(column), "data-label": titles[column] }, content);
   const body = rows.map((row) => h("tr", {}, row.map(cell)));
-  return scrolling(label, h("table", {}, h("thead", {}, h("tr", {}, head)), h("tbody", {}, body)));
+  return scrolling(label, h("table", { class: "data" }, h("thead", {}, h("tr", {}, head)), h("tbody", {}, body)));
 }
 
 /**
@@ -176,6 +180,27 @@ export function dataTable(label, columns, rows) {
  */
 export function scrolling(label, content) {
   return h("div", { class: "scrolling", role: "region", "aria-label": label, tabindex: 0 }, content);
+}
+
+/**
+ * A line that opens to show more, which is built only then. It is not for `patch`.
+ * @param {Child} summary
+ * @param {() => Child} content
+ * @param {Attributes} [attributes]
+ */
+export function disclosure(summary, content, attributes = {}) {
+  const element = h("details", attributes, h("summary", {}, summary));
+  element.addEventListener("toggle", () => fill(element, {}, [content()]), { once: true });
+  return element;
+}
+
+/**
+ * Explains a view's terms to those who ask.
+ * @param {[string, string][]} terms Each with its meaning.
+ */
+export function glossary(terms) {
+  const entries = terms.map(([term, meaning]) => h("div", {}, h("dt", {}, term), h("dd", {}, meaning)));
+  return h("details", { class: "glossary" }, h("summary", {}, "What the figures mean"), h("dl", { class: "facts" }, entries));
 }
 
 /**

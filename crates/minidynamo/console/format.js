@@ -3,8 +3,9 @@
 const WHOLE = new Intl.NumberFormat("en");
 const SHORT = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 const RELATIVE = new Intl.RelativeTimeFormat("en");
-const MOMENT = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
-const CLOCK = new Intl.DateTimeFormat(undefined, { timeStyle: "medium" });
+const TIME = /** @type {const} */ ({ hour: "numeric", minute: "2-digit", second: "2-digit", timeZoneName: "short" });
+const MOMENT = new Intl.DateTimeFormat(undefined, { year: "numeric", month: "short", day: "numeric", ...TIME });
+const CLOCK = new Intl.DateTimeFormat(undefined, TIME);
 
 /** Sorts texts with the numbers in them by value, such as addresses. */
 export const { compare } = new Intl.Collator("en", { numeric: true });
@@ -52,7 +53,10 @@ export function bytes(value) {
   return `${short(value / 1024 ** power)} ${units[power]}`;
 }
 
-/** @param {number} seconds Since the Unix epoch. */
+/**
+ * The local date and time, with the zone.
+ * @param {number} seconds Since the Unix epoch.
+ */
 export function moment(seconds) {
   return MOMENT.format(seconds * 1000);
 }
@@ -66,7 +70,10 @@ export function age(seconds) {
   return RELATIVE.format(-Math.floor(minutes / 1440), "day");
 }
 
-/** @param {number} seconds Since the Unix epoch. */
+/**
+ * The local time of day, with the zone.
+ * @param {number} seconds Since the Unix epoch.
+ */
 export function clock(seconds) {
   return CLOCK.format(seconds * 1000);
 }

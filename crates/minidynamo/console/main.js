@@ -1,16 +1,18 @@
 // Starts the console, and shows the view that the address names.
 
-import { about, isSignedIn, keyHolder, may, request, signOut } from "./api.js";
+import { about, keyHolder, may, needsKey, signOut } from "./api.js";
+import { contact, routerAnswers, watchRouter } from "./contact.js";
 import { controlsBanner, hasControls } from "./controls.js";
 import { ask } from "./dialogs.js";
 import { badge, empty, failed, h, show } from "./dom.js";
+import { sentence } from "./format.js";
 import { itemView } from "./items/editor.js";
 import { Page } from "./page.js";
 import { backupsView } from "./views/backups.js";
 import { callsView } from "./views/calls.js";
 import { changesView } from "./views/changes.js";
 import { itemsView } from "./views/items.js";
-import { loginView } from "./views/login.js";
+import { loginDialog, loginView } from "./views/login.js";
 import { overview } from "./views/overview.js";
 import { partiqlView } from "./views/partiql.js";
 import { similarView } from "./views/similar.js";
@@ -23,7 +25,7 @@ import { topView } from "./views/top.js";
 const VIEWS = [
   [/^\/?$/, overview],
   [/^\/top$/, topView],
-  [/^\/calls$/, (page) => (about.controls ? callsView(page) : notFound(page))],
+  [/^\/calls$/, (page) => (about.controls ? callsView(page) : noCalls(page))],
   [/^\/tables$/, tablesView],
   [/^\/tables\/([\w.-]+)$/, tableView],
   [/^\/tables\/([\w.-]+)\/items$/, itemsView],
@@ -41,7 +43,9 @@ function find(selector) {
 }
 
 const main = find("main");
+/** It is closed until the router has told its settings. */
 let page = new Page(new URLSearchParams());
+page.close();
 
 /** @param {Page} page */
 function notFound(page) {
@@ -49,10 +53,19 @@ function notFound(page) {
   page.root.append(empty("This address names no view.", h("a", { href: "#/" }, may("operator") ? "Go to the overview" : "Go to the tables")));
 }
 
-function showKey() {
+/** @param {Page} page */
+function noCalls(page) {
+  page.title("Calls");
+  page.root.append(empty("This server records no calls", "Start it as minidynamo local, or as minidynamo dev --controls."));
+}
+
+/** Shows what depends on the key and on the router's settings. */
+function showFrame() {
   const holder = keyHolder();
+  show(find("footer"), `Version ${about.version}`);
+  find("#sections").hidden = needsKey();
   find("#sign-out").hidden = find("#holder").hidden = !holder;
-  show(find("#holder"), holder && [h("span", { title: `Signed in with the key ${holder.id}` }, holder.id), badge(holder.policies ? "policies" : holder.right, "first")]);
+  show(find("#holder"), holder && [h("span", {}, holder.id), badge(holder.policies ? "policies" : holder.right, "first")]);
   find('#sections [href="#/"]').hidden = !may("operator");
   find('#sections [href="#/calls"]').hidden = !hasControls();
 }
@@ -60,12 +73,10 @@ function showKey() {
 async function route() {
   if (!may("operator") && /^#?\/?(\?|$)/.test(location.hash)) history.replaceState(null, "", "#/tables");
   const [, path, query] = /^#?([^?]*)\??(.*)$/s.exec(location.hash) ?? [];
-  const isLocked = about.keys && !isSignedIn();
   page.close();
   const current = (page = new Page(new URLSearchParams(query)));
   for (const dialog of document.querySelectorAll("dialog")) dialog.close();
-  find("#sections").hidden = isLocked;
-  showKey();
+  showFrame();
   for (const link of find("#sections").querySelectorAll("a")) {
     link.ariaCurrent = link.hash === `#/${path.split("/")[1] ?? ""}` ? "page" : null;
   }
@@ -74,10 +85,11 @@ async function route() {
   scrollTo(0, 0);
   const [pattern, view] = VIEWS.find(([pattern]) => pattern.test(path)) ?? [/^/, notFound];
   try {
-    await (isLocked ? loginView(current, route) : view(current, pattern.exec(path)?.[1] ?? ""));
+    await (needsKey() ? loginView(current, route) : view(current, pattern.exec(path)?.[1] ?? ""));
   } catch (error) {
     for (const unfinished of current.root.querySelectorAll(".loading")) unfinished.remove();
-    current.root.append(failed(error));
+    current.isIncomplete = true;
+    if (await routerAnswers()) current.root.append(failed(error));
   }
 }
 
@@ -105,6 +117,39 @@ function leave() {
   // The history of statements may contain data.
   sessionStorage.clear();
   void route();
+  // The next user must not get the address, or what the views remember.
+  location.replace(location.pathname);
+}
+
+/** Loads the view again for other settings or another key, unless that would lose the user's work. */
+function adapt() {
+  if (page.isInUse) showFrame();
+  else void route();
+}
+
+/**
+ * Hides the view behind the form for signing in. The view keeps its edits and dialogs.
+ * @param {string} reason
+ */
+function askForKey(reason) {
+  const former = keyHolder()?.id;
+  signOut();
+  const proceed = () => {
+    if (keyHolder()?.id !== former) sessionStorage.clear();
+    adapt();
+    contact.dispatchEvent(new Event("resumed"));
+  };
+  loginDialog(page, reason, proceed, () => confirmLeaving(leave));
+}
+
+function followSettings() {
+  const hasView = page.isOpen && !page.root.matches(".login");
+  const dialog = /** @type {HTMLDialogElement | null} */ (document.querySelector("#login"));
+  if (!about.keys) signOut();
+  if (!hasView) void route();
+  else if (!dialog && needsKey()) askForKey("The router now demands an access key.");
+  else if (!dialog) adapt();
+  else if (!needsKey()) dialog.close();
 }
 
 function offerThemes() {
@@ -115,22 +160,14 @@ function offerThemes() {
 
 offerThemes();
 find("#skip").onclick = () => main.focus();
-find("#sign-out").onclick = () =>
-  confirmLeaving(() => {
-    leave();
-    // The next user must not get the address, or what the views remember.
-    location.replace(location.pathname);
-  });
+find("#sign-out").onclick = () => confirmLeaving(leave);
 addEventListener("beforeunload", (event) => {
   if (page.hasEdits() || document.querySelector('.stops [aria-busy="true"]')) event.preventDefault();
 });
-try {
-  Object.assign(about, JSON.parse(await request("about.json")));
-  find(".brand").title = `Version ${about.version}`;
-  addEventListener("hashchange", () => confirmLeaving(route));
-  // The form for signing in shows its own refusals.
-  addEventListener("keyrefused", () => find("#sections").hidden || confirmLeaving(leave));
-  await route();
-} catch (error) {
-  show(main, failed(error));
-}
+addEventListener("hashchange", () => page.isOpen && confirmLeaving(route));
+addEventListener("keyrefused", (event) => {
+  askForKey(`The router no longer accepts the key ${keyHolder()?.id}. ${sentence(/** @type {CustomEvent} */ (event).detail)}`);
+});
+contact.addEventListener("changed", followSettings);
+contact.addEventListener("resumed", () => page.isIncomplete && !needsKey() && adapt());
+void watchRouter();

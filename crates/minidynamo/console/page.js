@@ -1,7 +1,8 @@
 // What all views share: their addresses, their heading, and polling that ends with them.
 
-import { hasReason, may } from "./api.js";
-import { failed, h, patch } from "./dom.js";
+import { may } from "./api.js";
+import { h } from "./dom.js";
+import { Poll } from "./poll.js";
 
 /**
  * The address of a view. Empty parameters are left out.
@@ -32,10 +33,21 @@ export class Page {
   hash = location.hash;
   /** Whether leaving would lose what the user has typed. */
   hasEdits = () => false;
+  /** The view could not load, so it must try again when the router is back. */
+  isIncomplete = false;
+  #hasInput = false;
 
   /** @param {URLSearchParams} parameters */
   constructor(parameters) {
     this.parameters = parameters;
+    // The address keeps what a field for searching has.
+    this.root.addEventListener("input", ({ target }) => (this.#hasInput ||= !(target instanceof HTMLInputElement && target.type === "search")));
+    this.root.addEventListener("submit", () => (this.#hasInput = true));
+  }
+
+  /** Whether loading the view again could lose some of the user's work. */
+  get isInUse() {
+    return this.#hasInput || this.hasEdits() || document.querySelector("dialog[open]") !== null;
   }
 
   get isOpen() {
@@ -70,39 +82,14 @@ export class Page {
   }
 
   /**
-   * Runs `step` again and again while the view is open and visible. It stops when the key lacks the right.
-   * @param {HTMLElement} errors Shows the last step's error. The content next to it is dimmed meanwhile.
-   * @param {() => Promise<number>} step Returns the pause before the next one, in milliseconds.
+   * Runs `step` again and again while the view is open and visible. It waits while the key lacks the right.
+   * @param {HTMLElement} errors Shows the last step's error. Its later siblings with the class `live` are dimmed while they are outdated.
+   * @param {() => Promise<number>} step Returns the pause before the next one, in milliseconds, or `PAUSED`.
    * @returns {() => void} Ends the current pause.
    */
   poll(errors, step) {
-    let isDue = false;
-    let wake = () => {};
-    errors.classList.add("errors");
-    const run = async () => {
-      while (this.isOpen) {
-        let pause = 500;
-        isDue = false;
-        try {
-          if (!document.hidden) {
-            pause = await step();
-            patch(errors);
-          }
-        } catch (error) {
-          patch(errors, failed(error));
-          if (hasReason(error, "PERMISSION_DENIED", "UNAUTHENTICATED")) return;
-          pause = 2000;
-        }
-        await new Promise((resolve) => {
-          wake = () => resolve(null);
-          setTimeout(wake, isDue ? 0 : pause);
-        });
-      }
-    };
-    void run();
-    return () => {
-      isDue = true;
-      wake();
-    };
+    const poll = new Poll(errors, step, this.closed);
+    void poll.run();
+    return () => poll.wake();
   }
 }

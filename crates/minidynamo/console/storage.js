@@ -5,24 +5,50 @@ import { bytes, short } from "./format.js";
 /** Stands for a ratio or a time of which there was no case. */
 const NONE = "–";
 
+/** @typedef {import("./api.js").Storage} Storage */
+
+/** @type {(part: number, whole: number, show: (ratio: number) => string) => string} */
+const ratio = (part, whole, show) => (whole > 0 ? show(part / whole) : NONE);
+const times = (/** @type {number} */ value) => `${short(value)} ×`;
+
 /**
- * The figures of a node's tile, each with its name, its value and its meaning.
- * @param {import("./api.js").Storage} storage
- * @returns {[string, string, string][]}
+ * The figures of a node's tile.
+ * @type {{name: string, meaning: string, of: (storage: Storage) => string}[]}
  */
-export function storageFigures(storage) {
-  /** @type {(part: number, whole: number, show: (ratio: number) => string) => string} */
-  const ratio = (part, whole, show) => (whole > 0 ? show(part / whole) : NONE);
-  const times = (/** @type {number} */ value) => `${short(value)} ×`;
-  const seconds = storage.recent_millis / 1000;
-  const { recent_cache_hits: hits, recent_cache_misses: misses, recent_disk_reads: reads } = storage;
-  return [
-    ["Disk writes", ratio(storage.recent_written_bytes, seconds, (it) => `${bytes(Math.round(it))}/s`), "Log, journal, flushes and compaction, in the last 10 s"],
-    ["Amplification", ratio(storage.written_bytes, storage.received_bytes, times), "Bytes written to disk for each byte stored, since the node's start"],
-    ["Compression", ratio(storage.flushed_plain_bytes, storage.flushed_bytes, times), "How much smaller flushes have made the data, since the node's start"],
-    ["Cache hits", ratio(hits, hits + misses, (it) => `${short(100 * it)} %`), "Look-ups that the cache of items has answered, in the last 10 s"],
-    ["Disk reads", ratio(reads, seconds, (it) => `${short(it)}/s`), "Look-ups that have waited for the disk, in the last 10 s"],
-    ["Read time", reads > 0 ? `${short(storage.recent_disk_read_micros / 1000)} ms` : NONE, "The median time of those reads from disk"],
-    ["To compact", bytes(storage.compaction_backlog_bytes), "Flushed files that wait for compaction"],
-  ];
-}
+export const STORAGE_FIGURES = [
+  {
+    name: "Disk writes",
+    meaning: "Log, journal, flushes and compaction, in the last 10 s",
+    of: (it) => ratio(it.recent_written_bytes, it.recent_millis / 1000, (rate) => `${bytes(Math.round(rate))}/s`),
+  },
+  {
+    name: "Amplification",
+    meaning: "Bytes written to disk for each byte stored, since the node's start",
+    of: (it) => ratio(it.written_bytes, it.received_bytes, times),
+  },
+  {
+    name: "Compression",
+    meaning: "How much smaller flushes have made the data, since the node's start",
+    of: (it) => ratio(it.flushed_plain_bytes, it.flushed_bytes, times),
+  },
+  {
+    name: "Cache hits",
+    meaning: "Look-ups that the cache of items has answered, in the last 10 s",
+    of: (it) => ratio(it.recent_cache_hits, it.recent_cache_hits + it.recent_cache_misses, (share) => `${short(100 * share)} %`),
+  },
+  {
+    name: "Disk reads",
+    meaning: "Look-ups that have waited for the disk, in the last 10 s",
+    of: (it) => ratio(it.recent_disk_reads, it.recent_millis / 1000, (rate) => `${short(rate)}/s`),
+  },
+  {
+    name: "Read time",
+    meaning: "The median time of those reads from disk",
+    of: (it) => (it.recent_disk_reads > 0 ? `${short(it.recent_disk_read_micros / 1000)} ms` : NONE),
+  },
+  {
+    name: "To compact",
+    meaning: "Flushed files that wait for compaction",
+    of: (it) => bytes(it.compaction_backlog_bytes),
+  },
+];

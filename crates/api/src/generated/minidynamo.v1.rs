@@ -1012,7 +1012,7 @@ pub struct TopRow {
     pub reads_per_second: f64,
     #[prost(double, tag = "6")]
     pub writes_per_second: f64,
-    /// The reads and writes that ended with an error, or were cancelled.
+    /// The reads and writes that ended with an error that the client has not caused.
     #[prost(double, tag = "7")]
     pub failures_per_second: f64,
     /// Of the items that were read or put.

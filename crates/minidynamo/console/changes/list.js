@@ -1,11 +1,14 @@
 // Shows the changed items of a period by attribute, and lets the user choose rows and attributes to undo.
 
-import { badge, button, card, checkbox, dataTable, h, input, patch, show } from "../dom.js";
+import { badge, button, card, checkbox, dataTable, disclosure, h, input, patch, show } from "../dom.js";
 import { compare, count, number } from "../format.js";
+import { MOST_NAME_CHARACTERS } from "../items/nested.js";
 import { keyNames } from "../items/requests.js";
-import { TYPES, keysFirst, preview, quotedPreview, typeOf } from "../items/values.js";
+import { preview, typeOf } from "../items/values.js";
 import { commandBlock, commandLine } from "../shell.js";
 import { utc } from "../time.js";
+import { excerpts } from "./excerpts.js";
+import { images, keyText } from "./images.js";
 import { Row, needChoice } from "./row.js";
 import { askToUndo, extent } from "./undo.js";
 
@@ -15,26 +18,35 @@ const MOST_PATHS = 50;
 /** Of one row. */
 const MOST_DIFFERENCES = 8;
 
-/** @param {import("../items/values.js").Value} [value] */
-function valueOf(value) {
+/**
+ * @param {import("../items/values.js").Value | undefined} value
+ * @param {string} text
+ */
+function valueOf(value, text) {
   if (!value) return h("small", {}, "absent");
   const type = typeOf(value);
-  return h("span", { class: `value type-${type}`, title: `${TYPES[type][0]}: ${preview(value, 1000)}` }, quotedPreview(value, 60));
+  return h("span", { class: `value type-${type}` }, text);
 }
 
 /**
- * The chosen attributes come first.
+ * The chosen attributes come first. If the lines omit something, the whole item follows.
  * @param {Row} row
  * @param {import("./row.js").Choice} choice
+ * @param {string[]} keys The table's key attributes.
  */
-function differenceLines({ kind, differences, finished }, choice) {
+function differenceLines({ kind, change, differences, finished }, choice, keys) {
   const sorted = differences.toSorted((a, b) => Number(choice.has(b.path)) - Number(choice.has(a.path)));
-  const lines = sorted.slice(0, MOST_DIFFERENCES).map(({ path, before, after }) => {
-    const values = kind === "updated" ? [valueOf(before), " → ", valueOf(after)] : valueOf(before ?? after);
-    const name = h("span", { class: "value path" }, preview({ S: path }, 60));
+  const shown = sorted.slice(0, MOST_DIFFERENCES).map((it) => ({ ...it, texts: excerpts(it.before, it.after) }));
+  const lines = shown.map(({ path, before, after, texts }) => {
+    const [old, current] = [valueOf(before, texts.before), valueOf(after, texts.after)];
+    const values = kind === "updated" ? [old, " → ", current] : before ? old : current;
+    const name = h("span", { class: "value path" }, preview({ S: path }, MOST_NAME_CHARACTERS));
     return h("div", { class: choice.size > 0 && !choice.has(path) && "stays" }, name, " ", values, finished.has(path) && h("small", {}, " is undone"));
   });
-  return [...lines, sorted.length > lines.length && h("small", {}, `and ${number(sorted.length - lines.length)} more`)];
+  const omitted = sorted.length - shown.length;
+  const isCut = omitted > 0 || shown.some((it) => it.texts.isCut || it.path.length > MOST_NAME_CHARACTERS);
+  const summary = omitted > 0 ? `The whole item, with ${count(omitted, "more difference")}` : "The whole item";
+  return [...lines, isCut && disclosure(summary, () => images(change, keys), { class: "whole" })];
 }
 
 /**
@@ -90,13 +102,13 @@ export class ChangeList {
 
   /** @param {Row} row */
   #label(row) {
-    return Object.values(keysFirst(row.key, keyNames(this.#table))).map((value) => preview(value)).join(" · ");
+    return keyText(row.key, keyNames(this.#table));
   }
 
   #pathChoice() {
     const counts = countPaths(this.#rows);
     const options = counts.slice(0, MOST_PATHS).map(([path, items]) => {
-      const option = checkbox([h("span", { class: "value" }, preview({ S: path }, 60)), " ", h("strong", {}, number(items))]);
+      const option = checkbox([h("span", { class: "value" }, preview({ S: path }, MOST_NAME_CHARACTERS)), " ", h("strong", {}, number(items))]);
       option.box.onchange = () => {
         this.#choice[option.box.checked ? "add" : "delete"](path);
         this.#wholeItems.box.checked = false;
@@ -139,9 +151,9 @@ export class ChangeList {
     this.#boxes.set(row, box);
     const { outcome, remark } = row;
     return [
-      [box, h("span", { class: "value type-S", title: preview({ M: row.key }, 1000) }, this.#label(row))],
+      [box, h("span", { class: "value type-S" }, this.#label(row))],
       [badge(row.kind, TONES[row.kind]), outcome && outcome !== "ready" && h("div", { class: "outcome" }, badge(outcome, TONES[outcome]))],
-      [...differenceLines(row, this.#choice), remark !== "" && h("p", { class: "outcome" }, h("strong", {}, remark))],
+      [...differenceLines(row, this.#choice, keyNames(this.#table)), remark !== "" && h("p", { class: "outcome" }, h("strong", {}, remark))],
     ];
   }
 

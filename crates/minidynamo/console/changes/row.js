@@ -6,6 +6,7 @@ import { getItem } from "../items/requests.js";
 import { preview } from "../items/values.js";
 import { withRetries } from "../work.js";
 import { differencesOf, patchOf, segment } from "./differences.js";
+import { excerpts } from "./excerpts.js";
 
 /** @typedef {import("../api.js").Table} Table */
 /** @typedef {"ready" | "undone" | "done already" | "conflict" | "expired" | "refused" | "not known"} Outcome A dry run ends with "ready" if it would write. */
@@ -37,7 +38,6 @@ export class Row {
   /** Nothing more is sent for this item. */
   isClosed = false;
   #table;
-  #change;
 
   /**
    * @param {Table} table
@@ -46,7 +46,7 @@ export class Row {
   constructor(table, change) {
     const { Keys, OldImage, NewImage } = change;
     this.#table = table;
-    this.#change = change;
+    this.change = change;
     this.key = Keys;
     /** @type {"inserted" | "updated" | "deleted"} */
     this.kind = !OldImage ? "inserted" : NewImage ? "updated" : "deleted";
@@ -72,7 +72,7 @@ export class Row {
    */
   expiresAtOnce(choice, attribute) {
     const isWritten = choice.size === 0 || this.pathsOf(choice).includes(segment(attribute));
-    const age = Date.now() / 1000 - Number(this.#change.OldImage?.[attribute]?.N);
+    const age = Date.now() / 1000 - Number(this.change.OldImage?.[attribute]?.N);
     return isWritten && age >= 0 && age < FIVE_YEARS;
   }
 
@@ -82,7 +82,7 @@ export class Row {
    */
   leaveIfExpired(attribute) {
     if (this.kind !== "deleted" || this.outcome !== "ready") return;
-    const names = attribute === undefined ? Object.keys(this.#change.OldImage ?? {}) : [attribute];
+    const names = attribute === undefined ? Object.keys(this.change.OldImage ?? {}) : [attribute];
     if (!names.some((name) => this.expiresAtOnce(new Set(), name))) return;
     this.#note("expired", attribute ? "The time to live would delete it at once. Turn that off first." : "The time to live might delete it at once, and the page could not read that setting.");
   }
@@ -102,7 +102,7 @@ export class Row {
   async undo(choice, isDryRun, stop) {
     const { TableName, TableId } = this.#table;
     const Paths = choice.size > 0 ? this.pathsOf(choice).filter((path) => !this.finished.has(path)) : undefined;
-    const { OldImage, NewImage } = this.#change;
+    const { OldImage, NewImage } = this.change;
     const images = Paths ? patchOf(NewImage ?? {}, OldImage ?? {}, Paths) : { ExpectedItem: NewImage, Item: OldImage };
     const request = { TableName, TableId, Key: this.key, ...images, DryRun: isDryRun };
     let outcome;
@@ -157,10 +157,10 @@ export class Row {
       return "It has changed since.";
     }
     if (!item) return "It was deleted since.";
-    if (!this.#change.NewImage) return "Another item has this key now.";
+    if (!this.change.NewImage) return "Another item has this key now.";
     const isRelated = (/** @type {string} */ path) => !paths || paths.some((it) => `${it}.`.startsWith(`${path}.`) || path.startsWith(`${it}.`));
-    const later = differencesOf(this.#change.NewImage, item).filter((it) => isRelated(it.path));
-    const named = later.slice(0, MOST_NAMED).map(({ path, after }) => `${preview({ S: path }, 40)} is ${after ? preview(after, 40) || "empty" : "absent"}`);
+    const later = differencesOf(this.change.NewImage, item).filter((it) => isRelated(it.path));
+    const named = later.slice(0, MOST_NAMED).map(({ path, before, after }) => `${preview({ S: path })} is ${after ? excerpts(before, after).after || "empty" : "absent"}`);
     return named.length > 0 ? `Now ${named.join(", ")}${later.length > named.length ? ", and more has changed" : ""}.` : "It has changed since.";
   }
 }

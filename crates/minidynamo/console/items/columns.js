@@ -3,6 +3,7 @@
 import { ask } from "../dialogs.js";
 import { button, h, input } from "../dom.js";
 import { compare } from "../format.js";
+import { MOST_NAME_CHARACTERS } from "./nested.js";
 import { preview } from "./values.js";
 
 /** @typedef {{name: string, items: number}} Column `items` counts those that have the attribute. */
@@ -53,7 +54,7 @@ export function chooseColumns(scope, columns, total, changed) {
   const shown = shownColumns(scope, columns);
   const rows = columns.slice(0, MOST_OFFERED).map(({ name, items }, position) => {
     const box = input({ type: "checkbox", checked: shown.includes(name), disabled: position === 0 });
-    return { name, box, element: h("label", {}, box, h("span", { class: "apart" }, preview({ S: name }, 60)), h("small", {}, `in ${items} of ${total}`)) };
+    return { name, box, element: h("label", {}, box, h("span", { class: "apart" }, preview({ S: name }, MOST_NAME_CHARACTERS)), h("small", {}, `in ${items} of ${total}`)) };
   });
   const setAll = (/** @type {boolean} */ isShown) => rows.slice(1).forEach(({ box }) => (box.checked = isShown));
   const content = [

@@ -2,12 +2,13 @@
 
 import { button, dataTable, h, show } from "../dom.js";
 import { count, number } from "../format.js";
+import { localTime } from "../time.js";
 import { chooseColumns, columnsOf, shownColumns } from "./columns.js";
 import { download } from "./download.js";
-import { unfolding } from "./nested.js";
+import { MOST_NAME_CHARACTERS, unfolding } from "./nested.js";
 import { withOverflow } from "./overflow.js";
 import { Selection } from "./selection.js";
-import { JSON_FORMS, TYPES, attribute, expiryDate, keysFirst, preview, typeOf } from "./values.js";
+import { JSON_FORMS, attribute, expiryDate, keysFirst, preview, typeOf } from "./values.js";
 
 /** @typedef {import("./values.js").Item} Item */
 /**
@@ -62,18 +63,20 @@ function asTable(items, columns, { keys, expiry, link, ranking }) {
     columns.map((name, column) => {
       const value = attribute(item, name);
       if (!value) return "";
-      const type = typeOf(value);
-      const text = (name === expiry && expiryDate(value)) || preview(value) || h("span", { class: "hint" }, "empty");
-      const attributes = { class: `value type-${type}`, title: `${TYPES[type][0]}: ${preview(value, 400)}` };
-      return link && column === 0 ? h("a", { ...attributes, href: link(item) }, text) : unfolding(value, h("span", attributes, text));
+      // Keys often differ only at their ends.
+      const isKey = keys.includes(name) || (column === 0 && link !== undefined);
+      const text = (name === expiry && expiryDate(value)) || preview(value, isKey ? Infinity : undefined) || h("span", { class: "hint" }, "empty");
+      const attributes = { class: `value type-${typeOf(value)}` };
+      if (link && column === 0) return h("a", { ...attributes, href: link(item) }, text);
+      return isKey ? h("span", attributes, text) : unfolding(value, h("span", attributes, text));
     }),
   );
-  const titles = columns.map((name) => preview({ S: name }, 40));
+  const titles = columns.map((name) => preview({ S: name }, MOST_NAME_CHARACTERS));
   if (!ranking) return dataTable("Items", titles, rows);
   const afterKeys = columns.filter((name) => keys.includes(name)).length;
   items.forEach((item, position) => {
     const score = ranking.scores.get(item) ?? NaN;
-    rows[position].splice(afterKeys, 0, h("span", { title: score }, score.toFixed(4)));
+    rows[position].splice(afterKeys, 0, h("span", {}, score.toPrecision(7)));
     rows[position].push(h("a", { href: ranking.similar(item) }, "Find similar"));
   });
   return dataTable("Items", [...titles.slice(0, afterKeys), { number: ranking.title }, ...titles.slice(afterKeys), ""], rows);
@@ -96,7 +99,7 @@ function asGroups(items, columns, origin, selection) {
   }
   const sections = [...groups.values()].map((group) => {
     const own = [...new Set([...keys, ...columns])].filter((name) => !partition.includes(name) && group.some((item) => attribute(item, name)));
-    const key = partition.flatMap((name) => [h("small", {}, name), h("bdi", {}, preview(group[0][name], 200))]);
+    const key = partition.flatMap((name) => [h("small", {}, name), h("bdi", {}, preview(group[0][name], Infinity))]);
     const title = h("h3", { class: "row" }, key, h("small", {}, `· ${count(group.length, "item")}`, source && " on this page"));
     return h("section", { class: "group" }, title, withOverflow(asTable(group, own, origin)));
   });
@@ -129,6 +132,7 @@ function asJson(items, { keys, link }) {
 export function itemGrid(items, summary, origin, pager) {
   const content = h("div", { class: "stack items" });
   const status = h("p", { role: "status" }, summary);
+  const readAt = h("p", { class: "hint" }, "Read at ", localTime(Date.now()));
   const [columns, scope, total] = [columnsOf(items, origin.keys), origin.scope ?? origin.table, items.length];
   // The rows are not read again, because an index may still have them.
   const selection = new Selection(origin, (deleted) => {
@@ -157,5 +161,5 @@ export function itemGrid(items, summary, origin, pager) {
   render(format);
   const save = button("Download", () => download(items, origin), { class: "small" });
   const formats = switcher("Format", ["Table", ...Object.keys(JSON_FORMS)], format, render);
-  return [h("div", { class: "row" }, h("div", { class: "row apart" }, pager, status), h("div", { class: "actions" }, group, choose, save), formats), content];
+  return [h("div", { class: "row" }, h("div", { class: "row apart" }, pager, status, readAt), h("div", { class: "actions" }, group, choose, save), formats), content];
 }

@@ -1,6 +1,6 @@
-// Lists, maps and sets that unfold, one level at a time.
+// Values that unfold: long texts at once, and lists, maps and sets one level at a time.
 
-import { button, h } from "../dom.js";
+import { button, disclosure, h } from "../dom.js";
 import { number } from "../format.js";
 import { preview, typeOf } from "./values.js";
 
@@ -8,16 +8,22 @@ import { preview, typeOf } from "./values.js";
 
 /** How many members one click adds. */
 const AT_ONCE = 100;
+/** Only the JSON shows more of an attribute's name. */
+export const MOST_NAME_CHARACTERS = 255;
 
 /**
- * Lets the label unfold if the value has members. They are built only then.
+ * Lets the label unfold if the value has members, or is longer than its preview. They are built only then.
  * @param {Value} value
  * @param {HTMLElement} label
  * @returns {HTMLElement}
  */
 export function unfolding(value, label) {
   const type = typeOf(value);
-  if (typeof value[type] !== "object" || Object.keys(value[type]).length === 0) return label;
+  if (typeof value[type] !== "object") {
+    const whole = preview(value, Infinity);
+    return whole === preview(value) ? label : disclosure(label, () => h("pre", { tabindex: 0 }, whole), { class: "nested" });
+  }
+  if (Object.keys(value[type]).length === 0) return label;
   const list = h("ul");
   const addMembers = () => {
     const rest = Object.entries(value[type]).slice(list.children.length);
@@ -38,6 +44,6 @@ export function unfolding(value, label) {
  * @param {string} [name]
  */
 function member(value, name) {
-  const text = h("span", { class: `value type-${typeOf(value)}` }, preview(value, 400) || h("span", { class: "hint" }, "empty"));
-  return h("li", {}, unfolding(value, h("span", {}, name !== undefined && [h("bdi", { class: "hint" }, preview({ S: name }, 40)), ": "], text)));
+  const text = h("span", { class: `value type-${typeOf(value)}` }, preview(value) || h("span", { class: "hint" }, "empty"));
+  return h("li", {}, unfolding(value, h("span", {}, name !== undefined && [h("bdi", { class: "hint" }, preview({ S: name }, MOST_NAME_CHARACTERS)), ": "], text)));
 }

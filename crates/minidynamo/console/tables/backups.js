@@ -134,7 +134,7 @@ function row(backup, changed) {
       badge(status.toLowerCase(), status === "AVAILABLE" ? "good" : status === "FAILED" ? "bad" : "warning"),
       backup.FailureMessage && h("p", { class: "hint remark" }, sentence(backup.FailureMessage)),
     ],
-    h("span", { title: moment(time) }, age(time)),
+    [age(time), h("div", { class: "hint" }, moment(time))],
     bytes(backup.BackupSizeBytes ?? 0),
   ];
   const actions = h(

@@ -5,11 +5,11 @@ import { ask, toast } from "../dialogs.js";
 import { badge, button, dataTable, empty, field, h, loading, patch } from "../dom.js";
 import { count, sentence } from "../format.js";
 import { address, go } from "../page.js";
-import { exactTime, timeField, utc } from "../time.js";
+import { exactTime, timeField } from "../time.js";
 import { forEach } from "../work.js";
 import { RESTORE_HINT, listBackups, mayBackUp, restoreTarget } from "./backups.js";
 import { nameInput } from "./forms.js";
-import { periodsOf, readRecovery } from "./recovery.js";
+import { offeredTimes, periodsOf, readRecovery } from "./recovery.js";
 
 /**
  * @typedef {object} History
@@ -89,9 +89,7 @@ function restore({ table, state, periods, trouble, stored, origin, isNameFree })
   // The router does not say which times of a table's present history are locked. They may be the newest ones.
   const mayLackLatest = stored ? state === "locked" : Boolean(trouble);
   const time = timeField("Time to restore", { ifEmpty: mayLackLatest ? undefined : latest });
-  const ranges = periods.map(({ EarliestRestorableDateTime: from, LatestRestorableDateTime: until }) => `from ${utc(from)} until ${endOf(until) === Infinity && !mayLackLatest ? "now" : utc(until)}`);
-  const offer = `The history has the times ${ranges.join(", and ")}.`;
-  const content = [h("p", {}, offer), trouble && h("p", { class: "notice warning" }, sentence(trouble)), time.element, field("Name of the new table", name), h("p", { class: "hint" }, RESTORE_HINT)];
+  const content = [h("p", {}, offeredTimes(periods, !stored && !mayLackLatest)), trouble && h("p", { class: "notice warning" }, sentence(trouble)), time.element, field("Name of the new table", name), h("p", { class: "hint" }, RESTORE_HINT)];
   ask({ title: `Restore ${table}${origin ? ` (${origin})` : ""}`, submit: "Restore" }, content, async () => {
     const at = time.read();
     // For another time, the router would look in the histories of earlier tables with this name.

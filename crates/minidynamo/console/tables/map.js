@@ -36,7 +36,7 @@ function roleOf(shard, node) {
   if (node === shard.leader) return { kind: "leader", text: "leader" };
   if (state === "candidate") return { kind: "candidate", text: state };
   const lag = Math.max(...shard.replicas.map((it) => it.applied_index)) - replica.applied_index;
-  return { kind: state === "behind" || lag >= LAG ? "lagging" : "follower", text: `follower, lag ${number(lag)}` };
+  return state === "behind" || lag >= LAG ? { kind: "lagging", text: `follower, lag ${number(lag)}` } : { kind: "follower", text: "follower" };
 }
 
 /** @param {Shard} shard */
@@ -79,7 +79,7 @@ function grid(shards, addresses) {
       const role = roleOf(shard, node);
       if (!role) return h("td");
       const text = `Shard ${shard.index} on ${label(node)}: ${role.text}`;
-      return h("td", {}, h("span", { class: `cell ${role.kind}`, role: "img", "aria-label": text, title: text }, KINDS[role.kind][0]));
+      return h("td", {}, h("span", { class: `cell ${role.kind}`, role: "img", "aria-label": text }, KINDS[role.kind][0]));
     });
     return h("tr", {}, h("th", { scope: "row" }, label(node)), cells);
   });
@@ -88,7 +88,7 @@ function grid(shards, addresses) {
 }
 
 /**
- * The details of splits, and of the cells that are not well, for those who can't point at them.
+ * The details of splits, of missing leaders, and of the cells that are not well.
  * @param {Shard[]} shards
  * @param {Map<string, string>} addresses
  */
@@ -98,12 +98,12 @@ function remarks(shards, addresses) {
   for (const shard of shards) {
     const unwell = nodesOf(shard).filter((node) => !isWell(shard, node));
     const texts = unwell.map((node) => `${addresses.get(node) || node}: ${roleOf(shard, node)?.text}`);
-    for (const text of texts.concat(splitOf(shard)?.text ?? [])) {
+    for (const text of texts.concat(shard.leader ? [] : "No leader", splitOf(shard)?.text ?? [])) {
       found.set(text, [...(found.get(text) ?? []), shard.index]);
     }
   }
-  const lines = [...found].slice(0, 8).map(([text, numbers]) => h("li", {}, `${text} (${numbers.length > 1 ? "shards" : "shard"} ${numbers.join(", ")})`));
-  return lines.length > 0 && h("ul", { class: "hint" }, lines);
+  const lines = [...found].map(([text, numbers]) => h("li", {}, `${text} (${numbers.length > 1 ? "shards" : "shard"} ${numbers.join(", ")})`));
+  return lines.length > 0 && h("ul", { class: "hint remarks", tabindex: 0, "aria-label": "Remarks on shards" }, lines);
 }
 
 /** Shows a page of shards at a time, because a table can have thousands. */

@@ -3,6 +3,7 @@
 import { dynamodb, may } from "../api.js";
 import { h, show } from "../dom.js";
 import { count, sentence } from "../format.js";
+import { utc } from "../time.js";
 
 /**
  * @typedef {{EarliestRestorableDateTime: number, LatestRestorableDateTime: number}} Period
@@ -17,6 +18,16 @@ import { count, sentence } from "../format.js";
  */
 export function periodsOf({ RestorableTimes, EarliestRestorableDateTime, LatestRestorableDateTime }) {
   return RestorableTimes ?? (EarliestRestorableDateTime && LatestRestorableDateTime ? [{ EarliestRestorableDateTime, LatestRestorableDateTime }] : []);
+}
+
+/**
+ * A sentence with a history's times.
+ * @param {Period[]} periods
+ * @param {boolean} isGrowing A table writes the history, so its last period ends now.
+ */
+export function offeredTimes(periods, isGrowing) {
+  const end = (/** @type {Period} */ period) => (isGrowing && period === periods.at(-1) ? "now" : utc(period.LatestRestorableDateTime));
+  return `The history has the times ${periods.map((it) => `from ${utc(it.EarliestRestorableDateTime)} until ${end(it)}`).join(", and ")}.`;
 }
 
 /**

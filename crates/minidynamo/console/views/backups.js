@@ -26,7 +26,7 @@ function describeEncryption(encryption) {
  */
 function encryptionLine(page) {
   const errors = h("div");
-  const line = h("div");
+  const line = h("div", { class: "live" });
   page.poll(errors, async () => {
     /** @type {import("../api.js").Status} */
     const { backup_encryption: encryption } = await call("status");

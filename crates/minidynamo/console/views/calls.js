@@ -1,11 +1,12 @@
 // The requests that a server for tests has recorded.
 
 import { call } from "../api.js";
-import { arrange, badge, button, empty, h, input, loading, patch } from "../dom.js";
+import { arrange, badge, button, disclosure, empty, h, input, loading, patch } from "../dom.js";
 import { capacityUnits, count, number } from "../format.js";
 import { switcher } from "../items/grid.js";
 import { pretty } from "../items/values.js";
 import { address } from "../page.js";
+import { PAUSED } from "../poll.js";
 
 /**
  * @typedef {{operation: string, tables: string[], index: string | null, status: number | null, error: string | null,
@@ -70,25 +71,20 @@ function subject(request) {
 function callRow(entry) {
   const { position, operation, tables, index, effects, count: items, scannedCount, request } = entry;
   const place = tables.join(", ") + (index ? ` / ${index}` : "");
-  const summary = h(
-    "summary",
-    {},
+  const summary = [
     h("span", { class: "hint" }, number(position)),
-    h("strong", { title: operation }, operation),
-    h("span", { title: place }, place, " ", h("bdi", { class: "hint" }, subject(request))),
+    h("strong", {}, operation),
+    h("span", {}, place, " ", h("bdi", { class: "hint" }, subject(request))),
     h("span", { class: "row" }, outcome(entry), [...new Set(effects.map((it) => it.effect))].map((it) => badge(it, "first"))),
     h("span", { class: "hint number" }, items !== null && [(scannedCount ?? items) > items && `${number(items)} of `, count(scannedCount ?? items, "item")]),
     h("span", { class: "hint number" }, units([entry])),
-  );
-  const element = h("details", {}, summary);
-  const addRequest = () => {
+  ];
+  return disclosure(summary, () => {
     const [title, text] = typeof request === "string" ? ["The beginning of the request", request] : ["Request", pretty(request)];
     const figure = h("figure", { class: "place" }, h("figcaption", {}, title), h("pre", {}, text));
     const errors = explanations(entry).map((text) => h("p", { class: "notice warning" }, text));
-    element.append(h("div", { class: "stack" }, errors, effects.map((it) => h("p", { class: "notice first" }, it.text)), figure));
-  };
-  element.addEventListener("toggle", addRequest, { once: true });
-  return element;
+    return h("div", { class: "stack" }, errors, effects.map((it) => h("p", { class: "notice first" }, it.text)), figure);
+  });
 }
 
 /** @param {import("../page.js").Page} page */
@@ -145,10 +141,10 @@ export function callsView(page) {
   page.title("Calls", pause);
   page.root.append(errors, h("div", { class: "card live" }, h("div", { class: "row", role: "search" }, filter, kinds), totals, notes, list));
   const refresh = page.poll(errors, async () => {
-    if (isPaused) return 1000;
+    if (isPaused) return PAUSED;
     /** @type {{calls: Call[], dropped: number}} */
-    const { calls, dropped } = await call("controls/calls", { last: (asked = wanted()) }).finally(() => notes.querySelector(".loading")?.remove());
-    if (isPaused) return 1000;
+    const { calls, dropped } = await call("controls/calls", { last: (asked = wanted()) });
+    if (isPaused) return PAUSED;
     entries = calls.map((it, position) => entryOf(it, dropped + position + 1));
     render(true);
     return 1000 + calls.length / 2;

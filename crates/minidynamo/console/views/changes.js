@@ -1,17 +1,28 @@
 // What has changed in a table between two times, from its history.
 
-import { about, describeTable, may } from "../api.js";
+import { about, describeTable, hasReason, may } from "../api.js";
 import { readChanges } from "../changes/job.js";
 import { ChangeList } from "../changes/list.js";
 import { form } from "../dialogs.js";
 import { button, card, empty, h, loading, patch, show } from "../dom.js";
 import { number, sentence } from "../format.js";
 import { go } from "../page.js";
-import { readRecovery } from "../tables/recovery.js";
+import { offeredTimes, readRecovery } from "../tables/recovery.js";
 import { changeRecovery } from "../tables/settings.js";
 import { timeField, utc } from "../time.js";
 
 const FIRST_PERIOD_SECONDS = 30 * 60;
+
+/**
+ * The router's refusal of a time is written for a restore.
+ * @param {unknown} error
+ * @param {string} name
+ */
+async function inTermsOfChanges(error, name) {
+  if (!hasReason(error, "INVALID_REQUEST") || error.details.cause !== "TIME_OUTSIDE_HISTORY") return error;
+  const { periods } = await readRecovery(name);
+  return periods.length > 0 ? new Error(`${offeredTimes(periods, true)} Choose a period within them.`) : error;
+}
 
 /**
  * The job is costly, so only the user begins it, and no address does.
@@ -40,7 +51,7 @@ function periodForm(page, name, { EarliestRestorableDateTime: earliest, LatestRe
       show(results, found.changes.length > 0 ? new ChangeList(table, found).element : none);
     } catch (error) {
       show(results);
-      if (!signal.aborted) throw error;
+      if (!signal.aborted) throw await inTermsOfChanges(error, name);
     }
   });
 }

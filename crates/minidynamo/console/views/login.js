@@ -1,14 +1,14 @@
 // Asks for the access key.
 
-import { signIn } from "../api.js";
+import { needsKey, signIn } from "../api.js";
 import { form } from "../dialogs.js";
-import { field, h, input } from "../dom.js";
+import { button, field, h, input } from "../dom.js";
 
 /**
- * @param {import("../page.js").Page} page
  * @param {() => unknown} proceed
+ * @param {HTMLElement} [alternative] A further button.
  */
-export function loginView(page, proceed) {
+function keyForm(proceed, alternative) {
   const id = input({ required: true, autocomplete: "username" });
   const secret = input({ required: true, type: "password", autocomplete: "current-password" });
   const content = [
@@ -17,13 +17,43 @@ export function loginView(page, proceed) {
     field("Secret", secret),
     h("p", { class: "hint" }, "The page keeps the key only in memory, so it asks again after a reload."),
   ];
+  return form(content, [alternative, h("button", { class: "primary" }, "Sign in")], async () => {
+    await signIn(id.value.trim(), secret.value.trim());
+    proceed();
+  });
+}
+
+/**
+ * @param {import("../page.js").Page} page
+ * @param {() => unknown} proceed
+ */
+export function loginView(page, proceed) {
   page.root.classList.add("card", "login");
   page.title("Sign in");
-  page.root.append(
-    form(content, h("button", { class: "primary" }, "Sign in"), async () => {
-      await signIn(id.value.trim(), secret.value.trim());
-      proceed();
-    }),
-  );
-  id.focus();
+  page.root.append(keyForm(proceed));
+  page.root.querySelector("input")?.focus();
+}
+
+/**
+ * Covers a view until it needs no key any more, or closes.
+ * @param {import("../page.js").Page} page
+ * @param {string} reason
+ * @param {() => unknown} proceed
+ * @param {() => unknown} leave
+ */
+export function loginDialog(page, reason, proceed, leave) {
+  const notice = h("p", { class: "notice warning", role: "alert" }, reason, page.isInUse && " Sign in to go on with your work.");
+  const dialog = h("dialog", { id: "login", "aria-label": "Sign in" }, h("h2", {}, "Sign in"));
+  dialog.append(h("div", { class: "stack" }, notice, keyForm(() => dialog.close(), button("Sign out", leave))));
+  dialog.onclose = () => {
+    // A page can't always keep Escape from closing a dialog.
+    if (page.isOpen && needsKey()) {
+      dialog.showModal();
+      return;
+    }
+    dialog.remove();
+    if (page.isOpen) proceed();
+  };
+  document.body.append(dialog);
+  dialog.showModal();
 }

@@ -4,11 +4,11 @@ import { about, call } from "../api.js";
 import { chart } from "../chart.js";
 import { disturbances, readControls } from "../controls.js";
 import { ask, toast } from "../dialogs.js";
-import { badge, button, empty, h, loading, patch } from "../dom.js";
+import { badge, button, empty, glossary, h, loading, patch } from "../dom.js";
 import { bytes, compare, count, number } from "../format.js";
 import { switcher } from "../items/grid.js";
-import { SPANS, sample } from "../metrics.js";
-import { storageFigures } from "../storage.js";
+import { ERROR_TERMS, SPANS, sample } from "../metrics.js";
+import { STORAGE_FIGURES } from "../storage.js";
 import { triggerList } from "../tables/triggers.js";
 import { homeSection, zoneSection, zookeeperSection } from "../zones.js";
 
@@ -88,9 +88,9 @@ function state(node) {
 }
 
 /** @param {DataNode} node */
-function diskUse(node) {
-  if (!node.storage) return h("p", { class: "hint storage" }, `Disk and cache: ${node.reachable ? "not reported" : "not known"}`);
-  const figures = storageFigures(node.storage).map(([name, value, title]) => h("div", { title }, h("dt", {}, name), h("dd", {}, value)));
+function diskUse({ storage, reachable }) {
+  if (!storage) return h("p", { class: "hint storage" }, `Disk and cache: ${reachable ? "not reported" : "not known"}`);
+  const figures = STORAGE_FIGURES.map(({ name, of }) => h("div", {}, h("dt", {}, name), h("dd", {}, of(storage))));
   return h("dl", { class: "figures storage" }, figures);
 }
 
@@ -161,7 +161,7 @@ function tile(node, isAlone, changed) {
 
 /** @param {import("../page.js").Page} page */
 export function overview(page) {
-  const [errors, chartErrors, nodes] = [h("div"), h("div"), h("div", { class: "stack" })];
+  const [errors, chartErrors, nodes] = [h("div"), h("div"), h("div", { class: "stack live" })];
   const health = h("div", { class: "live" }, loading("the cluster's status"));
   const charts = h("div", { class: "charts live" });
   const cluster = h("span", { class: "hint" });
@@ -170,16 +170,10 @@ export function overview(page) {
     redraw();
   });
   page.title("Overview", cluster, spans);
-  page.root.append(h("div", { class: "stack" }, errors, health), h("div", { class: "stack" }, chartErrors, charts), nodes);
+  page.root.append(errors, health, h("div", { class: "stack" }, chartErrors, charts, glossary(ERROR_TERMS)), nodes);
   const refresh = page.poll(errors, async () => {
     /** @type {[Status, Controls | undefined]} */
-    const [status, controls] = await Promise.all([call("status"), readControls()]).catch((error) => {
-      // The last verdict may no longer be true.
-      patch(health);
-      nodes.classList.add("outdated");
-      throw error;
-    });
-    nodes.classList.remove("outdated");
+    const [status, controls] = await Promise.all([call("status"), readControls()]);
     const tiles = status.nodes.toSorted(byAddress).map((node) => tile(node, status.nodes.length === 1, refresh));
     const routers = status.routers.toSorted(byAddress).map((it) => h("li", {}, it.address, it.controller && h("span", { class: "hint" }, " controller")));
     patch(cluster, "cluster ", h("code", {}, status.cluster_id), status.revoked_keys ? ` · ${count(status.revoked_keys, "revoked key")}` : "");
@@ -189,6 +183,7 @@ export function overview(page) {
       zoneSection(status),
       h("h2", {}, "Data nodes"),
       tiles.length > 0 ? h("ul", { class: "tiles" }, tiles) : empty("No data nodes", "Start one with minidynamo server."),
+      !about.in_memory && tiles.length > 0 && glossary(STORAGE_FIGURES.map((it) => [it.name, it.meaning])),
       routers.length > 0 && [h("h2", {}, "Routers"), h("ul", { class: "chips" }, routers)],
       zookeeperSection(status),
       homeSection(status),

@@ -1,14 +1,18 @@
 // A table's changes as they happen, and its triggers.
 
 import { describeTable, may } from "../api.js";
-import { arrange, badge, button, card, empty, h, loading, patch } from "../dom.js";
-import { clock, count, moment } from "../format.js";
+import { excerpts } from "../changes/excerpts.js";
+import { images, keyText } from "../changes/images.js";
+import { arrange, badge, button, card, disclosure, empty, h, loading, patch } from "../dom.js";
+import { count, moment } from "../format.js";
 import { keyNames } from "../items/requests.js";
-import { JSON_FORMS, attribute, isSame, keysFirst, preview } from "../items/values.js";
+import { attribute, isSame, preview } from "../items/values.js";
 import { address } from "../page.js";
+import { PAUSED } from "../poll.js";
 import { changeStream } from "../tables/settings.js";
 import { PAST_MINUTES, StreamReader } from "../tables/stream.js";
 import { triggersOfTable } from "../tables/triggers.js";
+import { utc, utcClock } from "../time.js";
 
 /** @typedef {import("../tables/stream.js").StreamRecord} StreamRecord */
 
@@ -24,7 +28,9 @@ function differences({ Keys, OldImage, NewImage }) {
   const values = (/** @type {string} */ name) => [OldImage, NewImage].map((image) => image && attribute(image, name));
   const names = Object.keys({ ...OldImage, ...NewImage }).filter((name) => !attribute(Keys, name) && !isSame(values(name)[0], values(name)[1]));
   const shown = names.slice(0, MOST_SUMMARISED).map((name) => {
-    const [before, after] = values(name).map((value) => value && (preview(value, 40) || '""'));
+    const [oldValue, newValue] = values(name);
+    const texts = excerpts(oldValue, newValue);
+    const [before, after] = [oldValue && (texts.before || '""'), newValue && (texts.after || '""')];
     const old = before && NewImage ? h("del", {}, before) : before;
     return h("span", {}, h("small", {}, preview({ S: name }, 40)), " ", old, before && after && " → ", after);
   });
@@ -38,25 +44,16 @@ function differences({ Keys, OldImage, NewImage }) {
  */
 function recordRow(table, { eventName, userIdentity, dynamodb: change }) {
   const [keys, time] = [keyNames(table), change.ApproximateCreationDateTime];
-  const summary = h(
-    "summary",
-    {},
-    h("span", { class: "hint", title: moment(time) }, clock(time)),
+  const summary = [
+    h("span", { class: "hint" }, utcClock(time)),
     h("span", {}, userIdentity ? badge("expired", "warning") : badge(eventName.toLowerCase(), TONES[eventName])),
-    h("strong", {}, Object.values(keysFirst(change.Keys, keys)).map((value) => preview(value)).join(" · ")),
+    h("strong", {}, keyText(change.Keys, keys)),
     h("span", { class: "differences" }, differences(change)),
-  );
-  const element = h("details", {}, summary);
-  const addImages = () => {
-    const images = change.OldImage || change.NewImage ? { "Old image": change.OldImage, "New image": change.NewImage } : { Key: change.Keys };
-    const figures = Object.entries(images).map(
-      ([title, item]) => item && h("figure", { class: "place" }, h("figcaption", {}, title), h("pre", {}, JSON_FORMS.JSON(keysFirst(item, keys)))),
-    );
+  ];
+  return disclosure(summary, () => {
     const link = h("a", { href: address(["tables", table.TableName, "item"], { key: JSON.stringify(change.Keys) }) }, "Open the item");
-    element.append(h("div", { class: "images" }, figures), h("p", { class: "hint" }, link, ` · sequence number ${change.SequenceNumber}`));
-  };
-  element.addEventListener("toggle", addImages, { once: true });
-  return element;
+    return [images(change, keys), h("p", { class: "hint" }, link, ` · ${utc(time)} · your time: ${moment(time)} · sequence number ${change.SequenceNumber}`)];
+  });
 }
 
 /**
@@ -65,13 +62,19 @@ function recordRow(table, { eventName, userIdentity, dynamodb: change }) {
  */
 export function streamView(page, name) {
   const [tableErrors, errors, controls] = [h("div"), h("div"), h("div", { class: "actions" })];
-  const [notes, list] = [h("div", { class: "stack" }, loading("the stream")), h("div", { class: "records" })];
+  const [notes, list] = [h("div", { class: "stack live" }, loading("the stream")), h("div", { class: "records live" })];
   const rows = new WeakMap();
   /** @type {import("../api.js").Table} */
   let table;
   /** @type {StreamReader | undefined} */
   let reader;
   let isPaused = false;
+
+  function togglePause() {
+    isPaused = !isPaused;
+    render();
+    read();
+  }
 
   function render() {
     const { entries = [], total = 0, hasSkipped = false } = reader ?? {};
@@ -80,7 +83,7 @@ export function streamView(page, name) {
     patch(controls, reader && [
       h("span", { class: "hint" }, total > entries.length && `The newest ${entries.length} of `, count(total, "record")),
       isPaused ? badge("paused", "warning") : badge("live", "good"),
-      button(isPaused ? "Continue" : "Pause", () => ((isPaused = !isPaused), render()), { class: "small" }),
+      button(isPaused ? "Continue" : "Pause", togglePause, { class: "small" }),
       button("Clear", () => (reader?.clear(), render()), { class: "small" }),
     ]);
     patch(
@@ -95,7 +98,8 @@ export function streamView(page, name) {
   const cards = [may("admin") && card("Triggers", null, triggersOfTable(page, name)), card("Records", controls, errors, notes, list)];
   page.root.append(tableErrors, h("div", { class: "stack live" }, cards));
   const read = page.poll(errors, async () => {
-    if (!reader || isPaused) return 500;
+    if (isPaused) return PAUSED;
+    if (!reader) return 500;
     const hasMore = await reader.read().finally(() => isPaused || render());
     return hasMore ? 150 : 500;
   });
@@ -103,8 +107,8 @@ export function streamView(page, name) {
     table = await describeTable(name);
     const arn = table.StreamSpecification?.StreamEnabled ? table.LatestStreamArn : undefined;
     if (arn !== reader?.arn) [reader, isPaused] = [arn ? new StreamReader(arn) : undefined, false];
-    if (reader) read();
-    else render();
+    if (!isPaused) read();
+    if (!reader) render();
     return 10_000;
   });
 }

@@ -1,8 +1,8 @@
 // The list of tables.
 
-import { allIndexesOf, describeTable, listTables, may } from "../api.js";
+import { allIndexesOf, describeTable, hasReason, listTables, may } from "../api.js";
 import { badge, button, dataTable, empty, h, input, loading, patch } from "../dom.js";
-import { age, bytes, count, number } from "../format.js";
+import { age, bytes, count, number, sentence } from "../format.js";
 import { address } from "../page.js";
 import { listBackups } from "../tables/backups.js";
 import { createTable } from "../tables/forms.js";
@@ -48,11 +48,11 @@ export function tablesView(page) {
   function row({ name, state, shards }) {
     const table = details.get(name);
     const backup = table && backups?.get(table.TableId);
-    const lacking = unknown.has(name) ? h("span", { title: unknown.get(name) }, "?") : "…";
+    const lacking = unknown.has(name) ? ["?", h("p", { class: "hint remark" }, unknown.get(name))] : "…";
     return [
       h("a", { href: address(["tables", name]) }, name),
       state === "available" ? badge("active", "good") : badge(state, "warning"),
-      table ? h("a", { href: address(["tables", name, "items"]), title: "Show the items" }, number(table.ItemCount)) : lacking,
+      table ? h("a", { href: address(["tables", name, "items"]) }, number(table.ItemCount)) : lacking,
       table ? bytes(table.TableSizeBytes) : "",
       number(shards),
       table ? allIndexesOf(table).map((index) => index.IndexName).join(", ") || "–" : "",
@@ -100,8 +100,9 @@ export function tablesView(page) {
         try {
           details.set(table.name, await describeTable(table.name));
         } catch (error) {
+          if (hasReason(error, "ROUTER_UNAVAILABLE", "UNAUTHENTICATED")) throw error;
           details.delete(table.name);
-          unknown.set(table.name, String(error));
+          unknown.set(table.name, sentence(error));
         }
       }
     };

@@ -1,9 +1,11 @@
 // What causes the load of the whole cluster.
 
 import { call } from "../api.js";
-import { button, card, dataTable, empty, h, loading, patch } from "../dom.js";
+import { button, card, dataTable, empty, glossary, h, loading, patch } from "../dom.js";
 import { bytes, count, short } from "../format.js";
+import { ERROR_TERMS } from "../metrics.js";
 import { address } from "../page.js";
+import { PAUSED } from "../poll.js";
 
 /**
  * @typedef {{table?: string, index?: string, access_key?: string, shard?: number, partition_key?: string,
@@ -17,15 +19,21 @@ import { address } from "../page.js";
  */
 
 const FIGURES = ["Work", "Reads", "Writes", "Failed", "Data", "Mean time"].map((number) => ({ number }));
+/** @type {[string, string][]} */
+const TERMS = [
+  ["Work", "1 for each 4 KiB read or 1 KiB put, and at least 1 for a request"],
+  ["Reads and writes", "Requests for items, also failed ones, and refused ones that have reached a shard"],
+  ...ERROR_TERMS,
+];
 
 /** @param {Row} row */
 function name({ table, index, access_key, shard, partition_key, key_type, leader, role, tenant }) {
-  if (role) return [h("span", { class: "value", title: tenant }, tenant || "(none)"), h("small", {}, ` of role ${role}`)];
+  if (role) return [h("span", { class: "value" }, tenant || "(none)"), h("small", {}, ` of role ${role}`)];
   if (!table) return [access_key];
   const place = [h("a", { href: address(["tables", table]) }, table), index && ` / ${index}`];
   if (shard !== undefined) return [`Shard ${shard}`, h("small", {}, " of ", place, leader && `, led by ${leader}`)];
   if (partition_key === undefined) return place;
-  return [h("span", { class: `value type-${key_type}`, title: partition_key }, partition_key), h("small", {}, " in ", place)];
+  return [h("span", { class: `value type-${key_type}` }, partition_key), h("small", {}, " in ", place)];
 }
 
 /**
@@ -72,9 +80,9 @@ export function topView(page) {
     refresh();
   });
   page.title("Top", scope, pause);
-  page.root.append(errors, lists);
+  page.root.append(errors, lists, glossary(TERMS));
   const refresh = page.poll(errors, async () => {
-    if (isPaused) return 2000;
+    if (isPaused) return PAUSED;
     /** @type {Top} */
     const top = await call("top");
     const total = top.tables.reduce((sum, row) => sum + row.work_per_second, 0);
@@ -83,7 +91,7 @@ export function topView(page) {
       lists,
       top.notices.map((notice) => h("p", { class: "notice warning" }, notice)),
       total === 0 && empty("No requests", "The busiest tables, shards and keys appear here while clients read or write items."),
-      list("Table", top.tables, total, "Work: 1 for each 4 KiB read or 1 KiB put"),
+      list("Table", top.tables, total),
       list("Access key", top.access_keys, total),
       list("Tenant", top.tenants, total, "Estimated from samples"),
       list("Partition key", top.partition_keys, total, "Estimated from samples"),

@@ -177,7 +177,7 @@ async fn in_turn<T: Send + 'static>(
 
 /// If the second reading fails, the JSON lacks its end. So the page can't take a part for the whole.
 fn answer(verdict: &Verdict, checked: Option<Checked>, held: Held, deadline: Instant) -> Body {
-    let mut piece = format!(r#"{{"verdict":{},"items":["#, json!(verdict));
+    let start = format!(r#"{{"verdict":{},"items":["#, json!(verdict));
     let (sender, mut receiver) = mpsc::channel(1);
     let runtime = Handle::current();
     tokio::task::spawn_blocking(move || {
@@ -187,6 +187,8 @@ fn answer(verdict: &Verdict, checked: Option<Checked>, held: Held, deadline: Ins
             Ok(Ok(())) => Ok(()),
             _ => Err(too_slow()),
         };
+        send(start)?;
+        let mut piece = String::new();
         let mut comma = "";
         if let Some(checked) = checked {
             checked.pass_items(|item| {

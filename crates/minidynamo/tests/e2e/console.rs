@@ -3,6 +3,7 @@
 mod cluster;
 mod forms;
 mod import;
+mod truth;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

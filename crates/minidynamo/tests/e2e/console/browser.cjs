@@ -46,7 +46,7 @@ async function logsIn() {
   await signIn("operator");
   await see("All is well");
   assert.equal(await page.evaluate(() => document.cookie + localStorage.length + sessionStorage.length), "00");
-  assert.equal(await page.getByRole("link", { name: "Calls" }).or(page.locator("#controls")).count(), 0);
+  assert.equal(await page.getByRole("link", { name: "Calls" }).or(page.locator("#controls:visible")).count(), 0);
 }
 
 async function createsATable() {
@@ -389,7 +389,8 @@ async function showsTheStatusesVerdictOrNone() {
   await page.route("**/api/status", (route) => route.fulfill({ json: { cluster_id: "1", shards: 0, nodes: [], routers: [], diagnosis: [problem] } }));
   await page.locator(".verdict.bad", { hasText: "All is LOST. Run this." }).getByText(MARKUP).waitFor();
   await page.route("**/api/status", (route) => route.abort());
-  await page.locator(".verdict").waitFor({ state: "detached" });
+  await see("Nothing is known since");
+  await page.locator(".verdict").waitFor({ state: "hidden" });
   await page.unroute("**/api/status");
 }
 

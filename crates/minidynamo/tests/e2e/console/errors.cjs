@@ -62,7 +62,7 @@ async function aRefusedListStopsLoading() {
   await page.route("**/controls/calls", (route) => route.fulfill({ status: 403, json: { error: { reason: "PERMISSION_DENIED", message: "it needs operator" } } }));
   await follow("Calls");
   await see("It needs operator");
-  assert.equal(await page.getByText("Loading the calls").count(), 0);
+  assert.equal(await page.getByText("Loading the calls").isVisible(), false);
 }
 
 run([aStatementSaysWhatItHasDone, aMistakeGetsTheAdviceOfTheCommandLine, callsShowsMessagesAndKeepsAnOpenLine, aRefusedListStopsLoading], (opened) => (page = opened));

@@ -86,8 +86,8 @@ async function storageFiguresTellNothingFromZero(page) {
   };
   const started = Object.fromEntries(Object.keys(busy).map((name) => [name, 0]));
   const shown = await page.evaluate(async (nodes) => {
-    const { storageFigures } = await import("/storage.js");
-    return nodes.map((node) => storageFigures(node).map(([, value]) => value).join(", "));
+    const { STORAGE_FIGURES } = await import("/storage.js");
+    return nodes.map((node) => STORAGE_FIGURES.map((figure) => figure.of(node)).join(", "));
   }, [busy, started]);
   assert.deepEqual(shown, ["1 MiB/s, 4.5 ×, 1.5 ×, 75 %, 5/s, 1.25 ms, 2 KiB", "–, –, –, –, –, –, 0 B"]);
 }
