@@ -165,7 +165,10 @@ impl<'a> File<'a> {
             if self.is_download() {
                 download::remove_apostrophes(&mut self.row);
             }
-            if !self.row.as_slice().trim_ascii().is_empty() {
+            // A download has a row for each item, and a key may consist of blanks.
+            if self.form == Form::TypedDownload && self.start.is_quoted(0)
+                || !self.row.as_slice().trim_ascii().is_empty()
+            {
                 return Ok(Some(line));
             }
         }

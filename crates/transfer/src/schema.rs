@@ -186,9 +186,9 @@ impl Vector {
             return Ok(());
         }
         Err(format!(
-            "a vector index needs a list of {} numbers in the attribute {}",
-            self.dimensions,
-            quoted(&self.attribute)
+            "the attribute {} must be a list of {} numbers",
+            quoted(&self.attribute),
+            self.dimensions
         ))
     }
 }

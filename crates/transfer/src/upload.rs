@@ -16,6 +16,8 @@ use crate::text;
 
 /// How much of a file may be white space before its JSON is recognised.
 const START_BYTES: u64 = 64 << 10;
+/// Each warning repeats the file's name.
+const MAX_NAME_BYTES: usize = 255;
 
 /// A file in memory.
 #[derive(Debug)]
@@ -33,6 +35,7 @@ impl Upload {
 
     /// Fails if the file is too large. Only messages use its name.
     pub fn new(name: &str, bytes: Vec<u8>) -> Result<Self, Error> {
+        let name = &name[..name.floor_char_boundary(MAX_NAME_BYTES)];
         let unpacked_bytes = unpacked_bytes(&bytes, Self::MAX_BYTES as u64 + 1);
         if unpacked_bytes.max(bytes.len()) > Self::MAX_BYTES {
             return Err(Error::new(name, Self::too_large()));

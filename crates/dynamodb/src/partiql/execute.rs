@@ -83,7 +83,7 @@ impl<'r> ExecuteStatement<'r> {
         };
         let mut selection = Selection::new(&self.statement, (columns, order), table, self.limit)?;
         if self.is_local {
-            selection.reads_left = LOCAL_PAGE_READS;
+            selection.limit_reads(LOCAL_PAGE_READS);
         }
         if let Some(start) = &self.start {
             selection.resume(start.clone(), table)?;

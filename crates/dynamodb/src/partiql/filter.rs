@@ -16,7 +16,7 @@ pub struct Filter(Program);
 impl Filter {
     /// Reads a condition. `parameters` has a value for each `?`.
     pub fn parse(text: &str, parameters: Vec<Value>) -> Result<Self, Error> {
-        let mut parser = Parser::new(text, parameters, Dialect::DynamoDb)?;
+        let mut parser = Parser::new(text, parameters, Dialect::Cluster)?;
         let condition = parser.condition()?;
         parser.finish()?;
         condition::program([&condition]).map(Self)

@@ -200,7 +200,7 @@ mod tests {
             let request = Json::parse(request.as_bytes()).unwrap();
             let error = Members::parse(&request)
                 .unwrap()
-                .statement(Dialect::DynamoDb)
+                .statement(Dialect::Cluster)
                 .unwrap_err();
             assert!(error.message.ends_with(": Unexpected term"), "{error}");
             assert_eq!(error_place(&request), Some(22..23));

@@ -46,8 +46,8 @@ pub struct Selection<'s> {
     /// How many more items and bytes the page may read.
     limit: u32,
     max_bytes: u32,
-    /// How many more of its keys or ranges the page may read.
-    pub(super) reads_left: usize,
+    /// How many more of its keys or ranges the page may read. `None`: all.
+    reads_left: Option<usize>,
     pub(super) items: Vec<ItemJson>,
     /// The read and the key of each item.
     origins: Vec<(u8, Key)>,
@@ -75,7 +75,7 @@ impl<'s> Selection<'s> {
             last_key: None,
             limit,
             max_bytes: limits::MAX_PAGE_BYTES as u32,
-            reads_left: usize::MAX,
+            reads_left: None,
             items: Vec::new(),
             origins: Vec::new(),
             scanned: 0,
@@ -175,9 +175,14 @@ impl<'s> Selection<'s> {
         }
     }
 
+    /// Ends the page after so many of its keys or ranges.
+    pub(super) fn limit_reads(&mut self, most: usize) {
+        self.reads_left = Some(most);
+    }
+
     /// What to read now. `None` if the page is complete.
     pub fn next_read(&self) -> Option<Read> {
-        if self.limit == 0 || self.max_bytes == 0 || self.reads_left == 0 {
+        if self.limit == 0 || self.max_bytes == 0 || self.reads_left == Some(0) {
             return None;
         }
         let range = self.reads.get(usize::from(self.position.read))?.as_ref();
@@ -288,7 +293,7 @@ impl<'s> Selection<'s> {
     fn finish_read(&mut self) {
         self.position.read += 1;
         self.position.after = None;
-        self.reads_left = self.reads_left.saturating_sub(1);
+        self.reads_left = self.reads_left.map(|it| it.saturating_sub(1));
     }
 
     /// Counts a read against the limits of the page. Capacity is that of a `Query`.

@@ -129,7 +129,7 @@ impl<'r> Members<'r> {
 /// The characters at which the statement of an `ExecuteStatement` breaks the grammar or one of its
 /// rules. `None` if it does not, or if the error has no place.
 pub fn error_place(request: &Json<'_>) -> Option<Range<usize>> {
-    error_place_in(request, Dialect::DynamoDb)
+    error_place_in(request, Dialect::Cluster)
 }
 
 pub(super) fn error_place_in(request: &Json<'_>, dialect: Dialect) -> Option<Range<usize>> {

@@ -14,7 +14,7 @@ const SYMBOLS: [&str; 23] = [
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Dialect {
     /// That of a cluster. It also takes `REMOVE a, b`, and a `?` in a nested literal.
-    DynamoDb,
+    Cluster,
     /// That of `local`, which refuses these two forms as DynamoDB does.
     Local,
     /// That of `minidynamo bulk`, which also has `||`.
@@ -23,11 +23,7 @@ pub(super) enum Dialect {
 
 impl Dialect {
     pub(super) fn of_server(is_local: bool) -> Self {
-        if is_local {
-            Self::Local
-        } else {
-            Self::DynamoDb
-        }
+        if is_local { Self::Local } else { Self::Cluster }
     }
 }
 

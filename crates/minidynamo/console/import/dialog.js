@@ -24,6 +24,14 @@ function warning(text) {
 }
 
 /**
+ * @param {string} problem A message of the router.
+ * @param {string | undefined} cure
+ */
+function refusal(problem, cure) {
+  return h("div", { class: "notice bad", role: "alert" }, h("p", {}, `${problem}.`), cure && h("p", {}, cure));
+}
+
+/**
  * @param {Verdict} verdict
  * @param {Item[]} items
  */
@@ -124,15 +132,16 @@ export function importFile(table, changed) {
    * @param {{verdict: Verdict, items: Item[]}} answer
    */
   function showAnswer(file, choices, { verdict, items }) {
-    const { csv, problem, losses } = verdict;
+    const { csv, problem, misfit, losses } = verdict;
     const focused = document.activeElement?.ariaLabel;
     show(fields, csv && choiceFields(table, csv, choices, () => void check(file, choices)));
     [...fields.querySelectorAll("select")].find((it) => it.ariaLabel === focused)?.focus();
     if (problem) {
       const cure = request(csv);
-      const notice = h("div", { class: "notice bad", role: "alert" }, h("p", {}, `${problem}.`), cure && h("p", {}, cure));
-      return show(report, notice, !cure && commandHint(name, file, Boolean(csv)));
+      return show(report, refusal(problem, cure), !cure && commandHint(name, file, Boolean(csv)));
     }
+    if (misfit) ifExisting.onchange = () => void check(file, choices);
+    if (misfit && ifExisting.value !== "keep") return show(report, refusal(misfit, "Correct it. If the table has this item already, choose to keep the table's item."));
     if (items.length === 0) return show(report, failed("This file has no items."));
     ready = { file, items };
     allowSubmit(dialog, losses.length === 0);
@@ -148,6 +157,7 @@ export function importFile(table, changed) {
     checking = new AbortController();
     const { signal } = checking;
     ready = undefined;
+    ifExisting.onchange = null;
     allowSubmit(dialog, false);
     show(report, file && loading("the file"));
     if (!file) return;

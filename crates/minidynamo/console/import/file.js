@@ -15,6 +15,7 @@ import { about, call } from "../api.js";
  * @property {string | null} problem Why the file can't be imported with these choices.
  * @property {string[]} warnings
  * @property {string[]} losses
+ * @property {string | null} misfit The first item that an index would refuse. The table may have it from a time before the index.
  * @property {Item[]} preview The first items, as the table would store them.
  */
 

@@ -10,6 +10,9 @@ import { markUnfinished, readUnfinished } from "./unfinished.js";
 
 /** @typedef {import("../api.js").Table} Table */
 
+/** After so many seconds, the table may have other items, however many they are. */
+const LONGEST_INTERRUPTION = 3600;
+
 /**
  * Makes a backup, and waits until it can be restored.
  * @param {Table} table
@@ -52,9 +55,11 @@ export class Safeguard {
     this.refresh().catch(() => {});
   }
 
-  /** The unfinished emptying that this one continues. A table that has grown since is no rest. */
+  /** The unfinished emptying that this one continues. A table that has grown since, or was long in use, is no rest. */
   get #continued() {
-    return this.#unfinished && this.#table.ItemCount <= this.#unfinished.items ? this.#unfinished : undefined;
+    const earlier = this.#unfinished;
+    const isRest = earlier && this.#table.ItemCount <= earlier.items && Date.now() / 1000 - earlier.time < LONGEST_INTERRUPTION;
+    return isRest ? earlier : undefined;
   }
 
   get #nextName() {
@@ -89,7 +94,7 @@ export class Safeguard {
   async prepare(hasItems, stop, progress) {
     await this.refresh();
     const isRest = this.#continued !== undefined;
-    const earlier = this.#unfinished ? ` The backup ${this.#unfinished.name} has all items from before the first attempt.` : "";
+    const earlier = this.#unfinished ? ` The backup ${this.#unfinished.name} has all items from before the first attempt, at ${moment(this.#unfinished.time)}.` : "";
     if (!hasItems || !this.#choice.box.checked) return earlier;
     const name = this.#nextName;
     try {
@@ -97,7 +102,7 @@ export class Safeguard {
     } finally {
       this.#freshName = backupName("before-emptying");
     }
-    if (isRest) return earlier;
+    if (isRest) return `${earlier} The backup ${name} has those that were left, with later writes.`;
     await withRetries(() => markUnfinished(this.#table, name), stop);
     return ` The backup ${name} has the items.${earlier}`;
   }

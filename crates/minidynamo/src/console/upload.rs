@@ -27,10 +27,10 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, timeout_at};
 use transfer::{Format, Schema, Upload};
 
-use self::choices::{Choices, Columns};
+use self::choices::{Choices, Columns, Decision};
 use super::calls::{Answer, operate, parse};
 use super::{Refusal, document};
-use crate::commands::import::upload::{Checked, Plan};
+use crate::commands::import::upload::{Checked, Findings, Plan};
 use crate::failure::Failure;
 
 /// The longest line of choices.
@@ -39,7 +39,7 @@ const MAX_CHOICES_BYTES: usize = 1 << 20;
 const READER_BYTES: usize = 6 << 20;
 /// The answer leaves in pieces of about this size.
 const PIECE_BYTES: usize = 64 << 10;
-/// For the file to arrive, and for its items to leave. Then the memory is free again.
+/// For the file to arrive and to be checked, and for its items to leave. Then the memory is free again.
 const TIMEOUT: Duration = Duration::from_mins(3);
 
 /// Only one file is checked at a time, so that the other cores serve requests.
@@ -54,7 +54,27 @@ struct Verdict {
     problem: Option<String>,
     warnings: Vec<String>,
     losses: Vec<String>,
+    misfit: Option<String>,
     preview: Vec<Value>,
+}
+
+impl Verdict {
+    fn refusing(self, problem: String) -> Self {
+        Self {
+            problem: Some(problem),
+            ..self
+        }
+    }
+
+    fn with(mut self, findings: Findings) -> Self {
+        self.warnings.extend(findings.warnings);
+        Self {
+            losses: findings.losses,
+            misfit: findings.misfit,
+            preview: findings.preview,
+            ..self
+        }
+    }
 }
 
 pub(super) async fn read_file(
@@ -67,55 +87,68 @@ pub(super) async fn read_file(
     let deadline = Instant::now() + TIMEOUT;
     let (parts, body) = request.into_parts();
     let held = router.admit_upload(&connection, &parts.headers, &table);
-    let received = timeout_at(deadline, receive(body.into_data_stream(), held)).await;
-    let (mut bytes, held) = received.map_err(|_| too_slow())??;
+    let reading = async {
+        let (bytes, held) = receive(body.into_data_stream(), held).await?;
+        let held = Arc::new(held);
+        let (verdict, checked) = check(bytes, &held, channel, table).await?;
+        Ok(document(answer(&verdict, checked, held, deadline)))
+    };
+    let answered = timeout_at(deadline, reading).await;
+    answered.unwrap_or_else(|_| Err(too_slow().into()))
+}
 
-    let line_end = bytes
-        .iter()
-        .take(MAX_CHOICES_BYTES)
-        .position(|it| *it == b'\n');
-    let line: Vec<u8> = bytes.drain(..line_end.map_or(0, |it| it + 1)).collect();
-    let choices: Choices = parse(&line)?;
+/// `bytes` is the request's body. The file is checked unless the verdict has a problem.
+async fn check(
+    mut bytes: Vec<u8>,
+    held: &Arc<Held>,
+    channel: Channel,
+    table: String,
+) -> Result<(Verdict, Option<Checked>), Failure> {
+    let mut start = bytes.iter().take(MAX_CHOICES_BYTES);
+    let line_bytes = start.position(|it| *it == b'\n').map_or(0, |it| it + 1);
+    let choices: Choices = parse(bytes.drain(..line_bytes).as_slice())?;
     let request = json!({ "TableName": table }).to_string();
     let described = operate(channel.clone(), "DescribeTable", request.into()).await?;
     let schema = Schema::of(&parse::<Value>(&described)?["Table"]);
 
     let name = choices.name.clone();
-    let upload = in_turn(move || Upload::new(&name, bytes)).await?;
-    let mut plan = Plan {
-        upload: upload.map_err(|error| Failure::usage(error.message))?,
-        format: Format::Json,
+    let upload = in_turn(held, move |_| Upload::new(&name, bytes)).await?;
+    let upload = Arc::new(upload.map_err(|error| Failure::usage(error.message))?);
+    let mut verdict = Verdict::default();
+    let format = if upload.is_csv() {
+        let csv = choices.as_csv().map_err(Failure::usage)?;
+        let file = Arc::clone(&upload);
+        let given = csv.clone();
+        let keys = schema.clone();
+        let survey = in_turn(held, move |_| file.survey(&given, &keys)).await?;
+        let Decision { columns, result } = choices::decide(survey, csv, channel, &table).await?;
+        verdict.csv = Some(columns);
+        match result {
+            Ok(csv) => {
+                verdict.warnings.clone_from(&csv.choices.remarks);
+                Format::Csv(csv)
+            }
+            Err(problem) => return Ok((verdict.refusing(problem), None)),
+        }
+    } else {
+        // The reader holds a whole value of JSON, and the file may be one.
+        reserve(held, upload.unpacked_bytes())?;
+        Format::Json
+    };
+
+    let plan = Plan {
+        upload,
+        format,
         table,
         schema,
     };
-    let mut verdict = Verdict::default();
-    if plan.upload.is_csv() {
-        plan = choices.decide(plan, channel, &mut verdict).await?;
-    } else {
-        // The reader holds a whole value of JSON, and the file may be one.
-        reserve(&held, plan.upload.unpacked_bytes())?;
-    }
-    if verdict.problem.is_some() {
-        return Ok(document(
-            json!({ "verdict": verdict, "items": [] }).to_string(),
-        ));
-    }
-
-    let (result, held) = in_turn(move || (plan.check(|it| reserve(&held, it)), held)).await?;
-    let checked = match result {
-        Ok((checked, findings)) => {
-            verdict.warnings.extend(findings.warnings);
-            verdict.losses = findings.losses;
-            verdict.preview = findings.preview;
-            Some(checked)
-        }
+    match in_turn(held, |held| plan.check(|bytes| reserve(held, bytes))).await? {
+        Ok((checked, findings)) => Ok((verdict.with(findings), Some(checked))),
         Err(failure) if failure.is(Reason::InvalidRequest) => {
-            verdict.problem = Some(failure.message);
-            None
+            Ok((verdict.refusing(failure.message), None))
         }
-        Err(failure) => return Err(failure.into()),
-    };
-    Ok(document(answer(&verdict, checked, held, deadline)))
+        Err(failure) => Err(failure),
+    }
 }
 
 /// After a refusal, it drops the rest of the file. Otherwise a browser would report a broken
@@ -162,21 +195,24 @@ fn too_slow() -> Failure {
     ))
 }
 
-/// Runs a reading on a thread of its own, after the readings of other files.
+/// Runs a reading on a thread of its own, after the readings of other files. The thread keeps the
+/// memory, also if the client leaves.
 async fn in_turn<T: Send + 'static>(
-    read: impl FnOnce() -> T + Send + 'static,
+    held: &Arc<Held>,
+    read: impl FnOnce(&Held) -> T + Send + 'static,
 ) -> Result<T, Failure> {
     let turn = CHECKS.acquire().await;
+    let held = Arc::clone(held);
     let reading = tokio::task::spawn_blocking(move || {
         let _turn = turn;
-        read()
+        read(&held)
     });
     let result = reading.await;
     result.map_err(|_| Failure::new("reading has failed"))
 }
 
 /// If the second reading fails, the JSON lacks its end. So the page can't take a part for the whole.
-fn answer(verdict: &Verdict, checked: Option<Checked>, held: Held, deadline: Instant) -> Body {
+fn answer(verdict: &Verdict, checked: Option<Checked>, held: Arc<Held>, deadline: Instant) -> Body {
     let start = format!(r#"{{"verdict":{},"items":["#, json!(verdict));
     let (sender, mut receiver) = mpsc::channel(1);
     let runtime = Handle::current();

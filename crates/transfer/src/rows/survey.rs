@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::guess::{Cell, Doubt, QuotedNumbers, Quotes, Tally, is_missing};
 use super::number::Decimal;
-use super::{Csv, File, questions, shown};
+use super::{Column, Csv, File, questions, shown};
 use crate::error::{Error, Problem};
 use crate::schema::Schema;
 use crate::text::Bytes;
@@ -123,10 +123,11 @@ impl Survey {
         } else {
             QuotedNumbers::Numbers
         };
+        let mut tallies = self.tallies_of(&file);
         while let Some(line) = file.next_row()? {
             match file.cells() {
                 Ok(cells) => {
-                    self.add_row(name, &file, &cells);
+                    add_row(name, &file, &cells, &mut tallies);
                     quoted = quoted_numbers(quoted, &file, &cells);
                     totals = has_totals(&file, &cells).then_some(line);
                 }
@@ -139,10 +140,8 @@ impl Survey {
                         types of its numbers with --types";
             return Err(Problem::at(line, text));
         }
-        for column in &file.columns {
-            if let Some(surveyed) = self.columns.get_mut(&column.name) {
-                surveyed.tally.end_file(quoted);
-            }
+        for tally in tallies.into_iter().flatten() {
+            tally.end_file(quoted);
         }
         Ok(file.lines())
     }
@@ -175,25 +174,15 @@ impl Survey {
         Ok(())
     }
 
-    fn add_row(&mut self, name: &Arc<str>, file: &File<'_>, cells: &[&str]) {
-        for (position, (text, column)) in cells.iter().zip(&file.columns).enumerate() {
-            let text = text.trim();
-            if !text.is_empty()
-                && matches!(column.named, None | Some(Kind::N))
-                && let Some(surveyed) = self.columns.get_mut(&column.name)
-            {
-                let cell = Cell {
-                    text,
-                    file: name,
-                    line: file.start.line,
-                    quotes: quotes(file, position, text),
-                    is_download: file.is_download(),
-                    has_usual_point: file.is_download()
-                        || column.has_typed_heading && file.layout.delimiter == b',',
-                };
-                surveyed.tally.add(&cell);
-            }
-        }
+    /// For each column of the file, its tally if it needs one.
+    fn tallies_of(&mut self, file: &File<'_>) -> Vec<Option<&mut Tally>> {
+        let mut by_name: BTreeMap<_, _> = self.columns.iter_mut().collect();
+        let tally = |column: &Column| {
+            let needs_tally = matches!(column.named, None | Some(Kind::N));
+            let surveyed = by_name.remove(&column.name).filter(|_| needs_tally)?;
+            Some(&mut surveyed.tally)
+        };
+        file.columns.iter().map(tally).collect()
     }
 
     /// Whether the table's items have a say in the type of any column.
@@ -274,6 +263,25 @@ impl Survey {
             }
         }
         (!parts.is_empty()).then(|| format!("types of the columns: {}", parts.join(", ")))
+    }
+}
+
+fn add_row(name: &Arc<str>, file: &File<'_>, cells: &[&str], tallies: &mut [Option<&mut Tally>]) {
+    for (position, (text, column)) in cells.iter().zip(&file.columns).enumerate() {
+        let text = text.trim();
+        if !text.is_empty()
+            && let Some(tally) = &mut tallies[position]
+        {
+            tally.add(&Cell {
+                text,
+                file: name,
+                line: file.start.line,
+                quotes: quotes(file, position, text),
+                is_download: file.is_download(),
+                has_usual_point: file.is_download()
+                    || column.has_typed_heading && file.layout.delimiter == b',',
+            });
+        }
     }
 }
 

@@ -246,6 +246,8 @@ fn a_download_with_types_gives_its_values_back() {
             expected,
         );
     }
+    let blank = "\u{feff}\"id (string)\"\r\n\" \"\r\n".as_bytes();
+    check(&import(&[blank], Csv::default(), &[]), "t {id:{S: }}");
 }
 
 #[test]

@@ -31,7 +31,7 @@ pub struct Candidate {
 pub fn for_scan(request: &Json<'_>, schema: &KeySchema, indexes: &[Candidate]) -> Option<String> {
     let statement = Members::parse(request)
         .ok()?
-        .statement(Dialect::DynamoDb)
+        .statement(Dialect::Cluster)
         .ok()?;
     let ranges = Keys::new(schema, None).ranges(&statement.condition);
     if statement.names_index() || ranges.ok()?.is_some() {

@@ -64,7 +64,7 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    /// Fails if the table or one of its indexes would refuse the item.
+    /// Fails if the table can't hold the item.
     pub(super) fn new(
         table: &str,
         schema: &Schema,
@@ -72,7 +72,6 @@ impl Entry {
         place: Place,
     ) -> Result<Self, String> {
         let key = schema.key_of(&item)?;
-        schema.check_indexes(&item)?;
         let mut hasher = DefaultHasher::new();
         (table, &key).hash(&mut hasher);
         Ok(Self {
@@ -81,6 +80,12 @@ impl Entry {
             item,
             place,
         })
+    }
+
+    /// Why an index would refuse a write of the item.
+    pub(super) fn misfit(&self, schema: &Schema) -> Option<String> {
+        let problem = schema.check_indexes(&self.item).err()?;
+        Some(format!("{}: for an index, {problem}", self.place))
     }
 }
 

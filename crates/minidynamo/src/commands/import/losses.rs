@@ -133,6 +133,7 @@ impl Import<'_> {
         while let Some(event) = events.recv().await {
             match event {
                 Event::Batch(batch) => {
+                    self.check_indexes(&schemas, &batch)?;
                     ledger.add(&batch)?;
                     show(0);
                 }
@@ -167,6 +168,30 @@ impl Import<'_> {
             }
         }
         Err(Failure::new("reading has failed"))
+    }
+
+    /// Fails if an index would refuse an item. `--keep-existing` lets the table decide, which may
+    /// have the item from a time before the index.
+    fn check_indexes(
+        &mut self,
+        schemas: &HashMap<String, Schema>,
+        batch: &Batch,
+    ) -> Result<(), Failure> {
+        let opened = || self.tables.get(&batch.table).map(|it| &it.schema);
+        let schema = schemas.get(&batch.table).or_else(opened);
+        let Some(schema) = schema.filter(|_| self.existing != Existing::Keep) else {
+            return Ok(());
+        };
+        let mut unwritten = batch
+            .entries
+            .iter()
+            .filter(|it| it.place.offset >= self.done);
+        let Some(misfit) = unwritten.find_map(|it| it.misfit(schema)) else {
+            return Ok(());
+        };
+        self.refusal = Some(Refusal::Invalid);
+        let advice = "correct it, or add --keep-existing if the table has this item already";
+        Err(Failure::usage(misfit).with_advice(advice))
     }
 
     /// Notes the keys that a defined table has or will get.

@@ -61,7 +61,7 @@ pub(super) enum Refusal {
 }
 
 pub(super) struct Table {
-    schema: Schema,
+    pub(super) schema: Schema,
     /// The descriptions in the input. Their global indexes are added at the end.
     definitions: Vec<Value>,
     /// The items of the input that it has now.
@@ -407,9 +407,6 @@ impl<'a> Import<'a> {
             ));
         }
         let table = self.table(name, &described);
-        if is_missing {
-            table.schema = schema.before_global_indexes();
-        }
         if !table.definitions.contains(&definition.table) {
             table.definitions.push(definition.table);
         }

@@ -101,10 +101,10 @@ impl Ledger {
         Self::in_database(database, Vec::new())
     }
 
-    /// About how much the rows of a batch and their sort take.
+    /// About how much the rows of a batch and their sorts take.
     pub(super) fn bytes_for(batch: &Batch) -> usize {
         let rows = batch.entries.iter();
-        rows.map(|entry| ROW_BYTES + entry.key.len()).sum()
+        rows.map(|entry| ROW_BYTES + 2 * entry.key.len()).sum()
     }
 
     fn in_database(database: Connection, seeds: Vec<PathBuf>) -> Result<Self, Failure> {

@@ -3,6 +3,8 @@
 //! The first one checks all items. The second one passes on the last item of each key, and the page
 //! writes these. All functions block.
 
+use std::sync::Arc;
+
 use dynamodb::item_file;
 use dynamodb::json::Json;
 use serde_json::Value;
@@ -21,7 +23,7 @@ const MAX_PREVIEW_BYTES: usize = 32 << 10;
 
 /// A file, and where its items go.
 pub(crate) struct Plan {
-    pub(crate) upload: Upload,
+    pub(crate) upload: Arc<Upload>,
     pub(crate) format: Format,
     pub(crate) table: String,
     pub(crate) schema: Schema,
@@ -33,6 +35,8 @@ pub(crate) struct Findings {
     pub(crate) warnings: Vec<String>,
     /// What `import` refuses without `--accept-loss`.
     pub(crate) losses: Vec<String>,
+    /// The first item that an index would refuse. `import` takes it only with `--keep-existing`.
+    pub(crate) misfit: Option<String>,
     /// The first items, as the table would store them: `01067` is `1067`.
     pub(crate) preview: Vec<Value>,
 }
@@ -74,15 +78,15 @@ impl Plan {
     }
 
     fn read(&self, take: impl FnMut(Batch) -> Result<(), Failure>) -> Result<Findings, Failure> {
-        let mut reading = Reading {
+        let mut collector = Collector {
             schema: &self.schema,
             take,
             failure: None,
             findings: Findings::default(),
         };
-        match self.upload.read(&self.table, &self.format, &mut reading) {
-            Ok(()) => Ok(reading.findings),
-            Err(error) => Err(reading.failure.unwrap_or(Failure::usage(error.message))),
+        match self.upload.read(&self.table, &self.format, &mut collector) {
+            Ok(()) => Ok(collector.findings),
+            Err(error) => Err(collector.failure.unwrap_or(Failure::usage(error.message))),
         }
     }
 }
@@ -113,7 +117,7 @@ fn as_stored(item: &Item) -> Option<Value> {
 }
 
 /// Passes on each item as a batch of its own.
-struct Reading<'a, F> {
+struct Collector<'a, F> {
     schema: &'a Schema,
     take: F,
     /// Why `take` has ended the reading.
@@ -121,7 +125,7 @@ struct Reading<'a, F> {
     findings: Findings,
 }
 
-impl<F: FnMut(Batch) -> Result<(), Failure>> Sink for Reading<'_, F> {
+impl<F: FnMut(Batch) -> Result<(), Failure>> Sink for Collector<'_, F> {
     fn define(&mut self, table: &str, definition: Definition, at: Place) -> Result<(), String> {
         let Findings {
             warnings, losses, ..
@@ -145,7 +149,11 @@ impl<F: FnMut(Batch) -> Result<(), Failure>> Sink for Reading<'_, F> {
             table: table.to_owned(),
             ..Batch::default()
         };
-        batch.push(Entry::new(table, self.schema, item, at)?);
+        let entry = Entry::new(table, self.schema, item, at)?;
+        if self.findings.misfit.is_none() {
+            self.findings.misfit = entry.misfit(self.schema);
+        }
+        batch.push(entry);
         self.failure = (self.take)(batch).err();
         let failure = self.failure.as_ref();
         failure.map_or(Ok(()), |it| Err(it.message.clone()))
@@ -173,7 +181,7 @@ mod tests {
 
     fn plan(text: &str, format: Format) -> Plan {
         Plan {
-            upload: Upload::new("f", text.into()).unwrap(),
+            upload: Arc::new(Upload::new("f", text.into()).unwrap()),
             format,
             table: "t".to_owned(),
             schema: Schema::of(&json!({

@@ -6,11 +6,9 @@ use api::Reason;
 use router::Channel;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use transfer::{Csv, Format, Kind, Proposal, Topic};
+use transfer::{Csv, Kind, Proposal, Survey, Topic, Upload};
 
-use super::{Verdict, in_turn};
 use crate::commands::import::csv::{self, add_sample};
-use crate::commands::import::upload::Plan;
 use crate::console::calls::{operate, parse};
 use crate::failure::Failure;
 
@@ -27,7 +25,7 @@ pub(super) struct Choices {
 }
 
 /// What the server has made of a CSV.
-#[derive(Default, Serialize)]
+#[derive(Serialize)]
 pub(super) struct Columns {
     columns: Vec<Column>,
     /// The choice that would solve the verdict's problem.
@@ -50,54 +48,18 @@ enum Question {
     Encoding,
 }
 
-impl Choices {
-    /// Gives the plan its format, or the verdict a problem.
-    pub(super) async fn decide(
-        &self,
-        plan: Plan,
-        channel: Channel,
-        verdict: &mut Verdict,
-    ) -> Result<Plan, Failure> {
-        let mut csv = self.as_csv().map_err(Failure::usage)?;
-        let given = csv.clone();
-        let (survey, mut plan) =
-            in_turn(move || (plan.upload.survey(&given, &plan.schema), plan)).await?;
-        let mut survey = match survey {
-            Ok(survey) => survey,
-            Err(error) => {
-                verdict.refuse(error);
-                return Ok(plan);
-            }
-        };
-        let scan = async move |request: Value| {
-            let page = operate(channel, "Scan", request.to_string().into()).await?;
-            Ok(parse(&page)?)
-        };
-        let sampled = add_sample(&mut survey, &plan.table, |it| scan.clone()(it)).await;
-        let mut proposals = survey.proposals();
-        match sampled {
-            Ok(()) => match survey.choose(&csv) {
-                Ok(choices) => {
-                    verdict.warnings.clone_from(&choices.remarks);
-                    csv.choices = choices;
-                    plan.format = Format::Csv(csv);
-                }
-                Err(error) => verdict.refuse(error),
-            },
-            Err(failure) if failure.is(Reason::PermissionDenied) => {
-                verdict.ask_without_sample(&mut proposals);
-            }
-            Err(failure) => return Err(failure),
-        }
-        let column = |proposal: Proposal| Column {
-            name: proposal.name,
-            kind: proposal.kind.map(Kind::name),
-        };
-        verdict.csv.get_or_insert_default().columns = proposals.into_iter().map(column).collect();
-        Ok(plan)
-    }
+/// What a survey and the table's items say about a CSV.
+pub(super) struct Decision {
+    pub(super) columns: Columns,
+    /// How to read the file, or its problem.
+    pub(super) result: Result<Csv, String>,
+}
 
-    fn as_csv(&self) -> Result<Csv, &'static str> {
+impl Choices {
+    pub(super) fn as_csv(&self) -> Result<Csv, &'static str> {
+        if self.types.len() > Upload::MAX_COLUMNS {
+            return Err("there are more types than a file may have columns");
+        }
         let typed = |(name, kind): (&String, &String)| Ok((name.clone(), csv::kind(kind)?));
         Ok(Csv {
             types: self.types.iter().map(typed).collect::<Result<_, &str>>()?,
@@ -108,30 +70,68 @@ impl Choices {
     }
 }
 
-impl Verdict {
-    /// The dialog has fields in place of flags, so a question loses the flags' names.
-    fn refuse(&mut self, error: transfer::Error) {
-        let csv = self.csv.get_or_insert_default();
-        let Some(question) = error.question else {
-            self.problem = Some(error.message);
-            return;
+/// `csv` has the choices with which the survey was made.
+pub(super) async fn decide(
+    survey: Result<Survey, transfer::Error>,
+    csv: Csv,
+    channel: Channel,
+    table: &str,
+) -> Result<Decision, Failure> {
+    let mut survey = match survey {
+        Ok(survey) => survey,
+        Err(error) => return Ok(Decision::refusing(Vec::new(), error)),
+    };
+    let scan = async move |request: Value| {
+        let page = operate(channel, "Scan", request.to_string().into()).await?;
+        Ok(parse(&page)?)
+    };
+    match add_sample(&mut survey, table, |it| scan.clone()(it)).await {
+        Err(failure) if failure.is(Reason::PermissionDenied) => {
+            return Ok(Decision::without_sample(survey.proposals()));
+        }
+        sampled => sampled?,
+    }
+    let proposals = survey.proposals();
+    Ok(match survey.choose(&csv) {
+        Ok(choices) => Decision::new(proposals, None, Ok(Csv { choices, ..csv })),
+        Err(error) => Decision::refusing(proposals, error),
+    })
+}
+
+impl Decision {
+    fn new(proposals: Vec<Proposal>, topic: Option<Topic>, result: Result<Csv, String>) -> Self {
+        let column = |proposal: Proposal| Column {
+            name: proposal.name,
+            kind: proposal.kind.map(Kind::name),
         };
-        self.problem = Some(question.problem);
-        csv.question = Some(match question.topic {
+        let question = topic.map(|topic| match topic {
             Topic::Type(column) => Question::Type(column),
             Topic::Decimal => Question::Decimal,
             Topic::Encoding => Question::Encoding,
         });
+        let columns = Columns {
+            columns: proposals.into_iter().map(column).collect(),
+            question,
+        };
+        Self { columns, result }
+    }
+
+    /// The dialog has fields in place of flags, so a question loses the flags' names.
+    fn refusing(proposals: Vec<Proposal>, error: transfer::Error) -> Self {
+        match error.question {
+            Some(it) => Self::new(proposals, Some(it.topic), Err(it.problem)),
+            None => Self::new(proposals, None, Err(error.message)),
+        }
     }
 
     /// Takes back each proposal that the table's items could contradict.
-    fn ask_without_sample(&mut self, proposals: &mut [Proposal]) {
-        let problem = "your key may not read the table's items, which could tell the types";
-        self.problem = Some(problem.to_owned());
-        let question = &mut self.csv.get_or_insert_default().question;
+    fn without_sample(mut proposals: Vec<Proposal>) -> Self {
+        let mut topic = None;
         for proposal in proposals.iter_mut().filter(|it| it.needs_sample) {
             proposal.kind = None;
-            question.get_or_insert_with(|| Question::Type(proposal.name.clone()));
+            topic.get_or_insert_with(|| Topic::Type(proposal.name.clone()));
         }
+        let problem = "Your key may not read the table's items, which could tell the types";
+        Self::new(proposals, topic, Err(problem.to_owned()))
     }
 }

@@ -73,12 +73,12 @@ async function aFileGivesTheSameErrorInBothWays() {
   for (const [name, content, expected] of [
     ["book.xlsx", Buffer.from(`PK\x03\x04${"x".repeat(26)}xl/workbook.xml`), "save it as CSV"],
     ["heading.csv", `id,,n\n1,${MARKUP},2`, `line 2: \`${MARKUP}\` is in column 2, which has no heading`],
-    ["index.jsonl", '{"id": "1"}\n{"id": "2", "shelf": 5}', "line 2: the key attribute `shelf` has the type N, not S"],
+    ["index.jsonl", '{"id": "1"}\n{"id": "2", "shelf": 5}', "line 2: for an index, the key attribute `shelf` has the type N, not S"],
     ["cut.json", '[{"id": "1"}, {"id"', "line 1:"],
   ]) {
     await choose(name, content);
     const alert = page.getByRole("alert").filter({ hasText: expected });
-    const shown = (await alert.innerText()).replace(/\.$/, "");
+    const shown = (await alert.locator("p").first().innerText()).replace(/\.$/, "");
     const { status, stderr } = importByCommand(name);
     assert.ok(status === 2 && stderr.includes(shown), `${shown} is not in ${stderr}`);
     assert.deepEqual([await mayImport(), await scan()], [false, []]);
@@ -146,6 +146,20 @@ async function downloadsComeBackUnchanged() {
   }
 }
 
+async function keepsAnItemThatAnIndexHasLeftOut() {
+  const AttributeDefinitions = [{ AttributeName: "year", AttributeType: "N" }];
+  const Create = { IndexName: "by-year", KeySchema: [{ AttributeName: "year", KeyType: "HASH" }], Projection: { ProjectionType: "KEYS_ONLY" } };
+  const old = { id: { S: "1" }, year: { S: "old" } };
+  await dynamodb("PutItem", { TableName: "goods", Item: old });
+  await dynamodb("UpdateTable", { TableName: "goods", AttributeDefinitions, GlobalSecondaryIndexUpdates: [{ Create }] });
+  await choose("left-out.jsonl", '{"id": "1", "year": "old"}\n{"id": "2"}');
+  await see("choose to keep the table's item");
+  assert.match(importByCommand("left-out.jsonl").stderr, /add --keep-existing if the table has this item/);
+  assert.equal(importByCommand("left-out.jsonl", "--keep-existing").status, 0);
+  await page.getByLabel("If the table has another item").selectOption("keep");
+  assert.deepEqual(await submit(), [old, { id: { S: "2" } }]);
+}
+
 async function refusesTemplatesAndLargeFiles() {
   for (const [name, content, expected] of [
     ["serverless.yml", "service: shop\nprovider: {name: aws}\nresources: ${file(goods.json)}", "this is a template"],
@@ -159,6 +173,15 @@ async function refusesTemplatesAndLargeFiles() {
 }
 
 run(
-  [opensTheTable, aFileGivesTheSameItemsInBothWays, aFileGivesTheSameErrorInBothWays, asksWhatTheFileLeavesOpen, neverImportsTheOldContentOfAFile, downloadsComeBackUnchanged, refusesTemplatesAndLargeFiles],
+  [
+    opensTheTable,
+    aFileGivesTheSameItemsInBothWays,
+    aFileGivesTheSameErrorInBothWays,
+    asksWhatTheFileLeavesOpen,
+    neverImportsTheOldContentOfAFile,
+    downloadsComeBackUnchanged,
+    keepsAnItemThatAnIndexHasLeftOut,
+    refusesTemplatesAndLargeFiles,
+  ],
   (opened) => (page = opened),
 );
