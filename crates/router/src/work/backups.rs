@@ -115,6 +115,9 @@ pub(crate) enum Error {
     /// Another attempt may succeed.
     #[error("{0}")]
     Delayed(String),
+    /// This router has no key to write with, and has noticed that before the operation had any effect.
+    #[error("{0}")]
+    NoWritingKey(String),
 }
 
 impl Error {

@@ -386,6 +386,12 @@ impl From<backups::Error> for Failure {
                     .with_cause(model::ErrorCause::TimeOutsideHistory)
                     .into();
             }
+            // An SDK's next attempt may reach a router with the key. The tunnel reports a refusal,
+            // as for a locked file.
+            E::NoWritingKey(why) => {
+                let refusal = api::Error::new(Reason::InvalidRequest, why);
+                return Self::reported_as(Exception::InternalServer, refusal);
+            }
             E::BackupInUse(_) => Exception::BackupInUse,
             E::TooManyBackups(_) => Exception::LimitExceeded,
             E::InvalidTime(_) => Exception::InvalidRestoreTime,

@@ -135,6 +135,22 @@ mod tests {
     }
 
     #[test]
+    fn a_missing_backup_key_leaves_no_doubt_but_a_delay_does() {
+        use crate::work::backups::Error::{Delayed, NoWritingKey};
+        for (error, reason) in [
+            (NoWritingKey("why".to_owned()), Reason::InvalidRequest),
+            (Delayed("why".to_owned()), Reason::OutcomeUnknown),
+        ] {
+            let failure = Failure::from(error);
+            let for_sdks = ::dynamodb::Error::new(Exception::InternalServer, "why");
+            assert_eq!(failure.error, for_sdks);
+            let passed = ours(failure, Right::Admin);
+            assert_eq!(passed.reason, reason);
+            assert_eq!(passed.exception(), Some("InternalServerError"));
+        }
+    }
+
+    #[test]
     fn errors_about_the_cluster_pass_unchanged() {
         use Reason::{Corruption, NoQuorum, Overloaded, StorageFull};
         let errors =

@@ -109,9 +109,15 @@ pub(super) async fn prepare_archive(admin: &BackupAdmin) -> Result<(), Error> {
         )));
     }
     match &repository(admin)?.encryption().writing {
-        Writing::Refused(why) => Err(Error::Delayed(why.clone())),
+        Writing::Refused(why) => Err(Error::NoWritingKey(why.clone())),
         Writing::Plain | Writing::With(_) => Ok(()),
     }
+}
+
+/// Whether this router has no key to write with, although the cluster needs one.
+pub(super) fn is_missing(admin: &Admin) -> bool {
+    let writing = encryption::current(admin, None).writing;
+    matches!(writing, Writing::Refused(_))
 }
 
 /// Fails if one of the cluster's files has this key, although ZooKeeper knows of none.

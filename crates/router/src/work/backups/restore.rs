@@ -280,10 +280,15 @@ async fn of_table(
         let latest = continuous::flush(admin, table, archive.id, soon)
             .await
             .map_err(|error| {
-                Error::Delayed(format!(
+                let why = format!(
                     "the latest writes to table {} can't be restored now: {error}",
                     table.name
-                ))
+                );
+                if super::active_key::is_missing(admin) {
+                    Error::NoWritingKey(why)
+                } else {
+                    Error::Delayed(why)
+                }
             })?;
         at = at.or(Some(latest));
         let copies = folder.copies_for(Timestamp::end_of_millis(at.unwrap_or(latest)));
