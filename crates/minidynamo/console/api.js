@@ -10,7 +10,7 @@
  *   compaction_backlog_bytes: number, recent_millis: number, recent_written_bytes: number, recent_cache_hits: number,
  *   recent_cache_misses: number, recent_disk_reads: number, recent_disk_read_micros: number, limits: string[]}} Storage
  * @typedef {{cluster_id: string, tables: number, shards: number, nodes: DataNode[],
- *   routers: {address: string, controller: boolean, dynamodb_address?: string, zookeeper_distance_millis?: number}[],
+ *   routers: {address: string, controller: boolean, dynamodb_address?: string, backup_store_trouble?: string, backup_keys?: string[], zookeeper_distance_millis?: number}[],
  *   diagnosis: Problem[], triggers?: Trigger[], zones?: Zone[], homes?: Home[],
  *   zookeeper_leader?: string, zookeeper_leader_zone?: string, revoked_keys?: number,
  *   backup_encryption?: {state: string, active_key: string | null, trouble: string | null}}} Status

@@ -105,6 +105,14 @@ export function button(text, onclick, attributes = {}) {
   return h("button", { type: "button", onclick, ...attributes }, text);
 }
 
+/**
+ * A text of the router, which has its commands between backticks.
+ * @param {string} text
+ */
+export function withCommands(text) {
+  return text.split("`").map((part, index) => (index % 2 === 1 ? h("code", {}, part) : part));
+}
+
 /** @param {Attributes} [attributes] */
 export function input(attributes = {}) {
   return h("input", { autocomplete: "off", autocapitalize: "off", spellcheck: "false", ...attributes });

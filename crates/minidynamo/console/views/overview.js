@@ -4,7 +4,7 @@ import { about, call } from "../api.js";
 import { chart } from "../chart.js";
 import { disturbances, readControls } from "../controls.js";
 import { ask, toast } from "../dialogs.js";
-import { badge, button, empty, glossary, h, loading, patch } from "../dom.js";
+import { badge, button, empty, glossary, h, loading, patch, withCommands } from "../dom.js";
 import { bytes, compare, count, number } from "../format.js";
 import { switcher } from "../items/grid.js";
 import { ERROR_TERMS, SPANS, sample } from "../metrics.js";
@@ -47,9 +47,7 @@ function problems({ diagnosis }, controls) {
 /** @param {Problem} problem */
 function problemLine({ severity, summary, advice }) {
   const sentence = summary[0].toUpperCase() + summary.slice(1) + (summary.endsWith(".") ? "" : ".");
-  // Advice has its commands between backticks.
-  const words = advice.split("`").map((text, index) => (index % 2 === 1 ? h("code", {}, text) : text));
-  return [h("strong", { class: TONES[severity] }, sentence), " ", ...words];
+  return [h("strong", { class: TONES[severity] }, sentence), " ", ...withCommands(advice)];
 }
 
 /** @param {Problem} problem */
