@@ -57,19 +57,47 @@ function wayBack({ days, periods, locked }, what) {
 }
 
 /**
+ * @param {Recovery} recovery
+ * @returns {[string, "first" | "warning"]} The text and its tone.
+ */
+function remainingTimes({ days, periods, locked }) {
+  if (days === 0) return ["Point-in-time recovery is already off.", "warning"];
+  if (locked) return [`The history so far is locked, so you can't restore ${periods.length > 0 ? "some" : "any"} of its times at present. ${sentence(locked)}`, "warning"];
+  if (periods.length === 0) return ["The history so far offers no time to restore at present.", "warning"];
+  return [`You can still restore from the history so far, until its times are ${count(days, "day")} old.`, "first"];
+}
+
+/**
+ * A notice that finds out what remains of a history once recovery is off.
+ * @param {string} table
+ */
+export function remainingTimesNotice(table) {
+  return recoveryNotice(table, "what you can restore from the history so far", remainingTimes);
+}
+
+/**
  * A notice that finds out whether a deletion can be undone.
  * @param {string} table
  * @param {"table" | "items" | "expiry"} what What the user deletes, or lets the table delete.
  */
 export function wayBackNotice(table, what) {
-  const notice = h("p", { class: "notice warning", role: "status" }, "It is not known yet whether this can be undone. Asking the router…");
+  return recoveryNotice(table, "whether the table has a history that can undo this", (recovery) => wayBack(recovery, what));
+}
+
+/**
+ * @param {string} table
+ * @param {string} question What the notice answers.
+ * @param {(recovery: Recovery) => [string, "first" | "warning"]} describe
+ */
+function recoveryNotice(table, question, describe) {
+  const notice = h("p", { class: "notice warning", role: "status" }, `It is not known yet ${question}. Asking the router…`);
   readRecovery(table).then(
     (recovery) => {
-      const [text, tone] = wayBack(recovery, what);
+      const [text, tone] = describe(recovery);
       notice.className = `notice ${tone}`;
       show(notice, text);
     },
-    (error) => show(notice, `It is not known whether the table has a history that can undo this. ${sentence(error)}`),
+    (error) => show(notice, `It is not known ${question}. ${sentence(error)}`),
   );
   return notice;
 }

@@ -7,7 +7,7 @@ import { visible } from "../exact.js";
 import { count } from "../format.js";
 import { readSample } from "../items/sample.js";
 import { expiryField } from "./attributes.js";
-import { wayBackNotice } from "./recovery.js";
+import { remainingTimesNotice, wayBackNotice } from "./recovery.js";
 
 /** @typedef {import("../api.js").Table} Table */
 
@@ -107,11 +107,10 @@ export function changeRecovery(table, current, changed) {
 
 /**
  * @param {string} table
- * @param {number} days
  * @param {() => void} changed
  */
-export function turnOffRecovery(table, days, changed) {
-  const effect = `You can't restore or undo later writes. You can still restore from the history so far, until its times are ${count(days, "day")} old. Turning it on again begins a new history.`;
+export function turnOffRecovery(table, changed) {
+  const effect = "You can't restore or undo later writes. Turning it on again begins a new history.";
   const request = () => dynamodb("UpdateContinuousBackups", { TableName: table, PointInTimeRecoverySpecification: { PointInTimeRecoveryEnabled: false } });
-  askToTurn({ setting: "point-in-time recovery", on: false, destroys: true }, [h("p", {}, effect)], request, changed);
+  askToTurn({ setting: "point-in-time recovery", on: false, destroys: true }, [h("p", {}, effect), remainingTimesNotice(table)], request, changed);
 }

@@ -81,7 +81,7 @@ function recoverySetting(table, days, changed) {
   return [
     days > 0 ? `${count(days, "day")} ` : about.backup_store ? "off " : "off, no backup store",
     mayBackUp() && button("Change", () => changeRecovery(table, days, changed), { class: "link", "aria-label": "Change point-in-time recovery" }),
-    days > 0 && may("admin") && button("Turn off", () => turnOffRecovery(table, days, changed), { class: "link", "aria-label": "Turn off point-in-time recovery" }),
+    days > 0 && may("admin") && button("Turn off", () => turnOffRecovery(table, changed), { class: "link", "aria-label": "Turn off point-in-time recovery" }),
   ];
 }
 
