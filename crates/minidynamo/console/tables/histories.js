@@ -107,9 +107,10 @@ function restore({ table, state, periods, trouble, stored, origin, isNameFree })
 function row(history) {
   const { table, state, periods, trouble, origin } = history;
   const times = (/** @type {keyof import("./recovery.js").Period} */ end) => (periods.length > 0 ? periods.map((it) => h("div", {}, exactTime(it[end]))) : "–");
+  const isPartlyLocked = state === "on" && Boolean(trouble);
   const facts = [
     [table, origin && h("div", { class: "hint" }, origin)],
-    [badge(state, TONES[state] ?? "warning"), trouble && h("p", { class: "hint remark" }, periods.length > 0 && state === "on" && "Some times are locked. ", sentence(trouble))],
+    [badge(state, isPartlyLocked ? "warning" : (TONES[state] ?? "warning")), trouble && h("p", { class: "hint remark" }, isPartlyLocked && "Some times are locked. ", sentence(trouble))],
     times("EarliestRestorableDateTime"),
     times("LatestRestorableDateTime"),
   ];
