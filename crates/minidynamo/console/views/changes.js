@@ -7,6 +7,7 @@ import { form } from "../dialogs.js";
 import { button, card, empty, h, loading, patch, show } from "../dom.js";
 import { number, sentence } from "../format.js";
 import { go } from "../page.js";
+import { whileTableExists } from "../tables/presence.js";
 import { offeredTimes, readRecovery } from "../tables/recovery.js";
 import { changeRecovery } from "../tables/settings.js";
 import { timeField, utc } from "../time.js";
@@ -60,7 +61,7 @@ function periodForm(page, name, { EarliestRestorableDateTime: earliest, LatestRe
  * @param {import("../page.js").Page} page
  * @param {string} name
  */
-export async function changesView(page, name) {
+async function showChanges(page, name) {
   const [content, results] = [h("div", { class: "card" }, loading("the history")), h("div")];
   page.tableTitle(name, "Changes");
   page.root.append(content, results);
@@ -79,3 +80,5 @@ export async function changesView(page, name) {
   const lock = locked && h("p", { class: "notice warning" }, `Some times are locked. ${sentence(locked)}`);
   return content.replaceWith(card("Period", null, lock, periodForm(page, name, periods[periods.length - 1], Boolean(locked), results)));
 }
+
+export const changesView = whileTableExists(showChanges);

@@ -9,6 +9,7 @@ import { keyNames } from "../items/requests.js";
 import { attribute, isSame, preview } from "../items/values.js";
 import { address } from "../page.js";
 import { PAUSED } from "../poll.js";
+import { whileTableExists } from "../tables/presence.js";
 import { changeStream } from "../tables/settings.js";
 import { PAST_MINUTES, StreamReader } from "../tables/stream.js";
 import { triggersOfTable } from "../tables/triggers.js";
@@ -60,7 +61,7 @@ function recordRow(table, { eventName, userIdentity, dynamodb: change }) {
  * @param {import("../page.js").Page} page
  * @param {string} name
  */
-export function streamView(page, name) {
+function showStream(page, name) {
   const [tableErrors, errors, controls] = [h("div"), h("div"), h("div", { class: "actions" })];
   const [notes, list] = [h("div", { class: "stack live" }, loading("the stream")), h("div", { class: "records live" })];
   const rows = new WeakMap();
@@ -112,3 +113,5 @@ export function streamView(page, name) {
     return 10_000;
   });
 }
+
+export const streamView = whileTableExists(showStream);
