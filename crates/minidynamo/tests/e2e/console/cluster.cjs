@@ -250,6 +250,14 @@ async function rotatesTheKey() {
   await rowOf("Histories", /^carts table deleted /).waitFor();
 }
 
+async function seesThatATableIsGone() {
+  for (const view of ["changes", "stream"]) {
+    await follow("Overview");
+    await open(`#/tables/carts/${view}`);
+    await see("There is no such table");
+  }
+}
+
 async function seesWhatIsLocked() {
   await follow("Overview");
   giveTheRouter(`${folder}/old.keys`);
@@ -265,6 +273,23 @@ async function seesWhatIsLocked() {
     const row = rowOf(list, name);
     assert.match(await row.innerText(), needsNewKey());
     assert.equal(await row.getByRole("button", { name: "Restore" }).isEnabled(), isOffered, name.source);
+  }
+  assert.match(await rowOf("Histories", /^shop on /).getByText("on", { exact: true }).getAttribute("class"), /warning/);
+  await see(`No backups can be made, because no router has the active key ${keys.new}.`);
+  assert.doesNotMatch(await page.getByRole("main").innerText(), /New backups are encrypted|`/);
+  assert.ok(await page.getByRole("button", { name: "Create backup" }).isDisabled());
+}
+
+async function isRefusedWithoutDoubt() {
+  for (const [operation, request] of [
+    ["CreateBackup", { TableName: "shop", BackupName: "refused" }],
+    ["RestoreTableToPointInTime", { SourceTableName: "shop", TargetTableName: "refused", UseLatestRestorableTime: true }],
+  ]) {
+    await assert.rejects(dynamodb(operation, request), ({ message }) => {
+      assert.match(message, new RegExp(`INVALID_REQUEST.*${keys.new}`));
+      assert.doesNotMatch(message, /may have been applied/);
+      return true;
+    });
   }
 }
 
@@ -307,6 +332,11 @@ async function getsNoFalsePromise() {
     assert.doesNotMatch(question, /you can/);
   }
 
+  await press("Turn off point-in-time recovery");
+  await dialog().getByText("The history so far is locked").waitFor();
+  assert.doesNotMatch(await dialog().innerText(), /can still restore/);
+  await click("Cancel");
+
   await press("Delete table");
   await fill("Type shop to confirm", "shop");
   await click("Delete table");
@@ -337,7 +367,9 @@ const steps = [
   seesTheReplicasReplaced,
   restoresTheWritesSinceTheLoss,
   rotatesTheKey,
+  seesThatATableIsGone,
   seesWhatIsLocked,
+  isRefusedWithoutDoubt,
   restoresOnlyWhatIsNotLocked,
   getsNoFalsePromise,
   restoresEverythingWithTheKey,
