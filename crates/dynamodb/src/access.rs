@@ -150,10 +150,17 @@ impl Right {
     }
 }
 
-/// The file of access keys has a mistake. The text says where, and never contains a secret.
+/// The file of access keys has mistakes. The text says where, and never contains a secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct InvalidAccessKeys(String);
+#[error("{}", .0.join("; "))]
+pub struct InvalidAccessKeys(Vec<String>);
+
+impl InvalidAccessKeys {
+    /// Each mistake, with its cure.
+    pub fn mistakes(&self) -> &[String] {
+        &self.0
+    }
+}
 
 impl KeyFiles {
     /// Collects the files that `text` names, or else its last good version in `old`. `open` gets each
@@ -225,7 +232,7 @@ impl AccessKeys {
 
     /// Parses a file of access keys together with the files that it names.
     pub fn load(files: &KeyFiles) -> Result<Self, InvalidAccessKeys> {
-        Self::default().updated(files).flawless()
+        load::load(&mut |path, _| files.get(path), None).flawless()
     }
 
     /// The next version. A file that can't be loaded keeps its last good text. The keys and roles whose
@@ -249,10 +256,10 @@ impl AccessKeys {
     }
 
     fn flawless(self) -> Result<Self, InvalidAccessKeys> {
-        match self.mistakes.first() {
-            Some(first) => Err(InvalidAccessKeys(first.clone())),
-            None => Ok(self),
+        if self.mistakes.is_empty() {
+            return Ok(self);
         }
+        Err(InvalidAccessKeys(self.mistakes))
     }
 
     /// The paths of policies, of issuers' keys and of an included file, as the file spells them.

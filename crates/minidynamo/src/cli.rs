@@ -7,7 +7,7 @@ use std::ffi::OsString;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use crate::client_args::ClientArgs;
+use crate::client_args::{ClientArgs, OutputFormat};
 use crate::{bench, commands, config};
 
 const SERVERS: [&str; 5] = ["dev", "local", "server", "router", "datanode"];
@@ -44,9 +44,9 @@ pub struct Cli {
     pub client: ClientArgs,
     #[command(subcommand)]
     pub command: Command,
-    /// A server's warnings about its variables.
+    /// What is wrong with a server's flags and variables.
     #[arg(skip)]
-    pub doubts: Vec<String>,
+    pub findings: config::findings::Findings,
 }
 
 impl Cli {
@@ -70,9 +70,11 @@ impl Cli {
             && let Some((name, given)) = matches.subcommand()
             && let Some(server) = definition.find_subcommand(name)
         {
-            let invalid = |why: String| clap::Error::raw(clap::error::ErrorKind::InvalidValue, why);
-            config::units::check_flags(server, given).map_err(invalid)?;
-            cli.doubts = config::doubts::of_start(&definition).map_err(invalid)?;
+            let is_check = matches!(given.try_get_one::<bool>("check_config"), Ok(Some(true)));
+            cli.findings.is_list = is_check && cli.client.output != OutputFormat::Json;
+            cli.findings.note(config::compatibility::level());
+            config::units::check_flags(server, given, &mut cli.findings);
+            config::doubts::check(&definition, &mut cli.findings);
         }
         Ok(cli)
     }
@@ -240,7 +242,6 @@ impl Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client_args::OutputFormat;
 
     #[test]
     fn the_definition_of_the_arguments_is_sound() {

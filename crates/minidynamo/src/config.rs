@@ -24,6 +24,7 @@ pub mod dev;
 pub(crate) mod doubts;
 pub mod dynamodb;
 pub mod file;
+pub mod findings;
 mod flags;
 pub mod local;
 pub mod log;

@@ -6,9 +6,10 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::Path;
 
 use ::backup::KeyFile;
-use dynamodb::access::{AccessKeys, KeyFiles};
+use dynamodb::access::{AccessKeys, InvalidAccessKeys, KeyFiles};
 use tls::Files;
 
+use crate::config::findings::Findings;
 use crate::failure::Failure;
 
 /// Where the packages expect the folder, and the configuration in it.
@@ -64,6 +65,21 @@ pub(crate) fn keys(path: &Path) -> Result<AccessKeys, Failure> {
 /// The access keys with their policies.
 pub(crate) fn keys_with_policies(path: &Path) -> Result<AccessKeys, Failure> {
     AccessKeys::load(&key_files(path)?).map_err(|why| invalid(path, why))
+}
+
+/// Loads a server's access keys, or notes each mistake in their files.
+pub(crate) fn load_keys<T>(
+    path: &Path,
+    load: impl FnOnce(&KeyFiles) -> Result<T, InvalidAccessKeys>,
+    findings: &mut Findings,
+) -> Option<T> {
+    let files = findings.note(key_files(path))?;
+    let loaded = load(&files).inspect_err(|error| {
+        for mistake in error.mistakes() {
+            findings.refuse(invalid(path, mistake).message);
+        }
+    });
+    loaded.ok()
 }
 
 /// The file of access keys, and those that it names.

@@ -81,20 +81,18 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>, build: Option<&str>) -
 fn dispatch(cli: Cli, build: Option<&str>) -> Result<(), Failure> {
     parent::watch()?;
     if cli.command.is_server() {
-        // A wrong value ends the process before it opens a file.
-        config::compatibility::level()?;
         roles::descriptors::raise_limit();
     }
     match cli.command {
-        Command::Dev(args) => roles::dev::run(&args, cli.doubts),
-        Command::Local(args) => roles::local::run(&args, cli.doubts),
-        Command::Server(args) => roles::server::run(&args, cli.doubts),
+        Command::Dev(args) => cli.findings.run(|it| roles::dev::run(&args, it)),
+        Command::Local(args) => cli.findings.run(|it| roles::local::run(&args, it)),
+        Command::Server(args) => cli.findings.run(|it| roles::server::run(&args, it)),
         Command::Certs(command) => commands::certs::run(&command),
         Command::Key(args) => commands::key::run(&args, &cli.client),
         Command::Completions { shell } => commands::manuals::completions(shell),
         Command::ManPages { folder } => commands::manuals::man_pages(&folder),
-        Command::Router(args) => roles::router::run(&args, cli.doubts),
-        Command::Datanode(args) => roles::datanode::run(&args, cli.doubts),
+        Command::Router(args) => cli.findings.run(|it| roles::router::run(&args, it)),
+        Command::Datanode(args) => cli.findings.run(|it| roles::datanode::run(&args, it)),
         Command::Bench(args) => bench::run(&args, &cli.client),
         Command::CreateTable(args) => Context::run(&cli.client, async |context| {
             commands::create_table::run(&args, &context).await

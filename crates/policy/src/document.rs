@@ -118,12 +118,13 @@ impl Policy {
         self.doubts_in(scope).leaks
     }
 
-    /// Fails with the first of its [leaks](Self::leaks).
+    /// Fails with all its [leaks](Self::leaks).
     pub fn check_leaks(&self, scope: &Scope) -> Result<(), Invalid> {
-        match self.leaks(scope).into_iter().next() {
-            Some(leak) if !mutant!(LeakyPolicyLoads) => Err(Invalid(leak)),
-            _ => Ok(()),
+        let leaks = self.leaks(scope);
+        if leaks.is_empty() || mutant!(LeakyPolicyLoads) {
+            return Ok(());
         }
+        Err(Invalid(leaks.join("; ")))
     }
 
     /// Adds the principals of other accounts, the resources of a Deny that can never match, and the

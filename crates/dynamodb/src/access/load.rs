@@ -55,7 +55,8 @@ pub(super) fn load(open: Open<'_>, old: Option<&AccessKeys>) -> AccessKeys {
     if let Some(file) = own {
         loader.add(file);
     }
-    if let Some(first) = loader.refused.first() {
+    // Without an old version, a mistake refuses the whole file.
+    if let Some(first) = loader.refused.first().filter(|_| old.is_some()) {
         let others = match loader.refused.len() - 1 {
             0 => String::new(),
             more => format!(" and {more} more"),

@@ -5,6 +5,7 @@
 use model::Level;
 use model::level::{COMPATIBLE_WITH, LAST_RELEASE};
 
+use super::findings::Findings;
 use crate::failure::Failure;
 
 const THIS_RELEASE: &str = env!("CARGO_PKG_VERSION");
@@ -13,6 +14,11 @@ const THIS_RELEASE: &str = env!("CARGO_PKG_VERSION");
 pub(crate) fn level() -> Result<Level, Failure> {
     let value = std::env::var_os(COMPATIBLE_WITH);
     value.map_or(Ok(Level::CURRENT), |it| level_of(&it.to_string_lossy()))
+}
+
+/// The same while the settings are read.
+pub(crate) fn noted_level(findings: &mut Findings) -> Level {
+    findings.note(level()).unwrap_or(Level::FLOOR)
 }
 
 /// Says whether the data stays readable for the last release, after a start with this level.

@@ -8,6 +8,8 @@ use std::ffi::OsStr;
 
 use clap::{Arg, Command};
 
+use super::findings::Findings;
+
 const PREFIX: &str = "MINIDYNAMO_";
 
 /// The variables that belong to no flag, without their prefix.
@@ -43,20 +45,19 @@ const LEAST_SIMILARITY: f64 = 0.5;
 /// A name is misspelt if it differs from a known one in at most one of this many letters.
 const LETTERS_PER_TYPO: usize = 5;
 
-/// The doubts about the variables of this process.
-pub(crate) fn of_start(all: &Command) -> Result<Vec<String>, String> {
+/// Checks the variables of this process.
+pub(crate) fn check(all: &Command, findings: &mut Findings) {
     let variables = std::env::vars_os().filter(|(_, value)| !value.is_empty());
     let names: Vec<_> = variables
         .map(|(name, _)| name.to_string_lossy().into_owned())
         .collect();
-    of_variables(all, &names)
+    check_names(all, &names, findings);
 }
 
 /// Names no value, because that may be a secret.
-fn of_variables(all: &Command, names: &[String]) -> Result<Vec<String>, String> {
+fn check_names(all: &Command, names: &[String], findings: &mut Findings) {
     let mut known: BTreeSet<&str> = OTHER_VARIABLES.concat().into_iter().collect();
     add_variables(all, &mut known);
-    let mut doubts = Vec::new();
     for name in names {
         let Some(given) = name.strip_prefix(PREFIX) else {
             continue;
@@ -67,19 +68,19 @@ fn of_variables(all: &Command, names: &[String]) -> Result<Vec<String>, String> 
         let given = given.to_ascii_uppercase();
         let name = name.escape_debug();
         if let Some(meant) = misspelt(&given, &known) {
-            return Err(format!(
+            findings.refuse(format!(
                 "the variable {name} is unknown: name it {PREFIX}{meant}, or remove it"
             ));
+            continue;
         }
         let advice = match most_similar(&given, &known) {
             Some(similar) => format!("use {PREFIX}{similar} if you mean that"),
             None => "see docs/reference/settings.md".to_owned(),
         };
-        doubts.push(format!(
+        findings.doubt(format!(
             "the variable {name} is unknown, and has no effect: {advice}"
         ));
     }
-    Ok(doubts)
 }
 
 fn add_variables<'a>(command: &'a Command, known: &mut BTreeSet<&'a str>) {
@@ -125,11 +126,17 @@ mod tests {
     use super::*;
     use crate::cli::Cli;
 
+    fn findings_for(names: &[String]) -> Findings {
+        let mut findings = Findings::default();
+        check_names(&Cli::command(), names, &mut findings);
+        findings
+    }
+
     #[test]
     fn only_variables_that_nothing_reads_are_unknown() {
         let doubts = |names: &str| {
             let names: Vec<_> = names.split(' ').map(str::to_owned).collect();
-            of_variables(&Cli::command(), &names).unwrap()
+            findings_for(&names).accept().unwrap()
         };
         for known in [
             "PATH MINIDYNAMO_DATA_DIR MINIDYNAMO_ROUTER MINIDYNAMO_KEY MINIDYNAMO_COMPATIBLE_WITH",
@@ -158,14 +165,16 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_variable_is_refused() {
-        for (given, meant) in [
+    fn each_misspelt_variable_is_refused() {
+        let cases = [
             ("BACKUP_KEY", "BACKUP_KEYS"),
             ("CERT", "CERTS"),
             ("COMPATABLE_WIHT", "COMPATIBLE_WITH"),
             ("data_dir", "DATA_DIR"),
-        ] {
-            let error = of_variables(&Cli::command(), &[format!("{PREFIX}{given}")]).unwrap_err();
+        ];
+        let findings = findings_for(&cases.map(|(given, _)| format!("{PREFIX}{given}")));
+        assert_eq!(findings.refusals().len(), cases.len());
+        for (error, (_, meant)) in findings.refusals().into_iter().zip(cases) {
             assert!(error.contains(&format!("it {PREFIX}{meant},")), "{error}");
         }
     }

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::address;
 use super::defaults::DYNAMODB_LISTEN;
+use super::findings::Findings;
 use crate::failure::Failure;
 use crate::{duration, folder, number};
 
@@ -164,27 +165,27 @@ impl From<Listen> for String {
 impl Settings {
     /// The options for a router that listens for gRPC on `grpc`. `None`: it does not speak
     /// DynamoDB's protocol.
-    pub fn options(&self, grpc: SocketAddr) -> Result<Option<DynamoDb>, Failure> {
-        let access_keys = self.access_keys()?;
+    pub fn options(&self, grpc: SocketAddr, findings: &mut Findings) -> Option<DynamoDb> {
+        let path = self.access_keys.as_deref();
+        let access_keys = path.and_then(|it| folder::load_keys(it, AccessKeys::load, findings));
         if (self.default_shards).is_some_and(|shards| !(1..=MAX_SHARDS).contains(&shards)) {
-            let message = format!("--default-shards must be from 1 to {MAX_SHARDS}");
-            return Err(Failure::usage(message));
+            findings.refuse(format!("--default-shards must be from 1 to {MAX_SHARDS}"));
         }
         if (self.default_replicas).is_some_and(|replicas| !REPLICAS.contains(&replicas)) {
-            return Err(Failure::usage("--default-replicas must be 3 or 5"));
+            findings.refuse("--default-replicas must be 3 or 5");
         }
         let (listen, optional) = match self.listen {
-            Some(Listen::Off) => return Ok(None),
+            Some(Listen::Off) => return None,
             Some(Listen::At(address)) => (address, false),
             None => (DYNAMODB_LISTEN, true),
         };
         if listen == grpc && !optional && listen.port() != 0 {
-            return Err(Failure::usage(format!(
+            findings.refuse(format!(
                 "gRPC and DynamoDB's protocol can't share {listen}: choose another --listen, which is \
                  for gRPC"
-            )));
+            ));
         }
-        Ok(Some(DynamoDb {
+        Some(DynamoDb {
             optional,
             access_keys: access_keys.map(Arc::new),
             default_shards: self.default_shards,
@@ -196,14 +197,7 @@ impl Settings {
                 pages: Vec::new(),
             },
             ..DynamoDb::new(listen)
-        }))
-    }
-
-    fn access_keys(&self) -> Result<Option<AccessKeys>, Failure> {
-        let Some(path) = &self.access_keys else {
-            return Ok(None);
-        };
-        Ok(Some(folder::keys_with_policies(path)?))
+        })
     }
 }
 
@@ -233,7 +227,9 @@ mod tests {
             listen: Some(Listen::At(DYNAMODB_LISTEN)),
             ..Settings::default()
         };
-        assert_eq!(settings.options(DYNAMODB_LISTEN).unwrap_err().exit, 2);
+        let mut findings = Findings::default();
+        settings.options(DYNAMODB_LISTEN, &mut findings);
+        assert_eq!(findings.check().unwrap_err().exit, 2);
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::path::Path;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::findings::Findings;
 use super::{
     backup, datanode, dev, dynamodb, log, over, router, security, server, timing, triggers, units,
     zookeeper,
@@ -75,7 +76,11 @@ impl File {
     }
 
     /// Reads the file and adds the defaults. Without a file, returns the defaults.
-    pub fn load(path: Option<&Path>, defaults: Self) -> Result<Self, Failure> {
+    pub fn load(
+        path: Option<&Path>,
+        defaults: Self,
+        findings: &mut Findings,
+    ) -> Result<Self, Failure> {
         let Some(path) = path else {
             return Ok(defaults);
         };
@@ -83,7 +88,7 @@ impl File {
         let file: Self = parse(path, &text)?;
         let printed = toml::Table::try_from(&file)
             .map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?;
-        units::check_file(path, &parse(path, &text)?, &printed).map_err(Failure::usage)?;
+        units::check_file(path, &parse(path, &text)?, &printed, findings);
         Ok(Self {
             server: over(&file.server, &defaults.server)?,
             security: file.security,
@@ -129,6 +134,10 @@ mod tests {
     use std::time::Duration;
 
     const SAMPLE: &str = include_str!("../../../../config/minidynamo.sample.toml");
+
+    fn load(path: &Path, defaults: File) -> Result<File, Failure> {
+        File::load(Some(path), defaults, &mut Findings::default())
+    }
 
     fn written(text: &str) -> tempfile::NamedTempFile {
         let mut file = tempfile::NamedTempFile::new().unwrap();
@@ -272,7 +281,7 @@ mod tests {
     #[test]
     fn a_file_lies_over_the_defaults() {
         let file = written("[router]\nlisten = \"127.0.0.1:1\"\nsession_timeout = \"2s\"\n");
-        let loaded = File::load(Some(file.path()), File::defaults()).unwrap();
+        let loaded = load(file.path(), File::defaults()).unwrap();
         assert_eq!(loaded.router.listen, Some("127.0.0.1:1".parse().unwrap()));
         assert_eq!(loaded.router.session_timeout, Some(Duration::from_secs(2)));
         assert_eq!(loaded.router.admin_listen, Some(ROUTER_ADMIN_LISTEN));
@@ -300,12 +309,11 @@ mod tests {
             ("[router\n", "line 1"),
         ] {
             let file = written(text);
-            let failure = File::load(Some(file.path()), File::defaults()).unwrap_err();
+            let failure = load(file.path(), File::defaults()).unwrap_err();
             assert_eq!(failure.exit, 2);
             assert!(failure.message.contains(said), "{}", failure.message);
         }
-        let failure =
-            File::load(Some(Path::new("/nonexistent.toml")), File::defaults()).unwrap_err();
+        let failure = load(Path::new("/nonexistent.toml"), File::defaults()).unwrap_err();
         assert!(failure.message.contains("/nonexistent.toml"));
     }
 
@@ -315,11 +323,11 @@ mod tests {
             "[server]\nzone = \"4\"\ncache_memory = \"2048\"\nsplit_size = \"0\"\nworkers = 2\n\
              [functions.ship]\ntimeout = \"1.5\"\n[raft]\nheartbeat = \"60s\"\n",
         );
-        let failure = File::load(Some(file.path()), File::defaults()).unwrap_err();
-        let mistakes = failure
-            .message
-            .trim_prefix(&format!("{}: ", file.path().display()));
-        let mut mistakes: Vec<_> = mistakes.split("; ").collect();
+        let mut findings = Findings::default();
+        File::load(Some(file.path()), File::defaults(), &mut findings).unwrap();
+        let prefix = format!("{}: ", file.path().display());
+        let refusals = findings.refusals().into_iter();
+        let mut mistakes: Vec<_> = refusals.map(|it| it.trim_prefix(&prefix)).collect();
         mistakes.sort_unstable();
         let expected = [
             "functions.ship.timeout = \"1.5\" has no unit: add one, as in 1.5ms, 1.5s, 1.5m or 1.5h",
@@ -339,7 +347,7 @@ mod tests {
         let line = "router --listen 127.0.0.1:2";
         let CommandLine { args } = CommandLine::parse_from(line.split(' '));
         let file = written("[router]\nlisten = \"127.0.0.1:1\"\nadvertise = \"db1:1\"\n");
-        let loaded = File::load(Some(file.path()), File::defaults_of_dev()).unwrap();
+        let loaded = load(file.path(), File::defaults_of_dev()).unwrap();
         let settings = over(&args.settings, &loaded.router).unwrap();
         assert_eq!(settings.listen, Some("127.0.0.1:2".parse().unwrap()));
         assert_eq!(settings.advertise.as_deref(), Some("db1:1"));

@@ -9,6 +9,8 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
 use toml::{Table, Value};
 
+use super::findings::Findings;
+
 #[derive(Clone, Copy)]
 enum Quantity {
     Size,
@@ -16,20 +18,17 @@ enum Quantity {
 }
 
 /// Checks a server's flags, and the variables that stand for them.
-pub(crate) fn check_flags(server: &Command, given: &ArgMatches) -> Result<(), String> {
-    let mistakes = server.get_arguments().filter_map(|it| of_flag(it, given));
-    refuse(&mistakes.collect::<Vec<_>>())
+pub(crate) fn check_flags(server: &Command, given: &ArgMatches, findings: &mut Findings) {
+    for mistake in server.get_arguments().filter_map(|it| of_flag(it, given)) {
+        findings.refuse(mistake);
+    }
 }
 
 /// Compares a file's settings with the same ones as they would be printed, which adds their units.
-pub(super) fn check_file(path: &Path, written: &Table, printed: &Table) -> Result<(), String> {
-    let checked = refuse(&of_table("", written, printed));
-    checked.map_err(|mistakes| format!("{}: {mistakes}", path.display()))
-}
-
-/// Names all mistakes, so that one correction is enough.
-fn refuse(mistakes: &[String]) -> Result<(), String> {
-    mistakes.is_empty().ok_or_else(|| mistakes.join("; "))
+pub(super) fn check_file(path: &Path, written: &Table, printed: &Table, findings: &mut Findings) {
+    for mistake in of_table("", written, printed) {
+        findings.refuse(format!("{}: {mistake}", path.display()));
+    }
 }
 
 fn of_flag(flag: &Arg, given: &ArgMatches) -> Option<String> {
@@ -94,12 +93,12 @@ fn without_unit(setting: &str, number: &str, quantity: Quantity) -> String {
 mod tests {
     use clap::CommandFactory as _;
 
-    use crate::cli::{Cli, usage};
+    use crate::cli::Cli;
 
     /// The error for a command line.
     fn refusal(line: &str) -> Option<String> {
-        let error = Cli::read(line.split(' ')).err()?;
-        Some(usage::report(&error).unwrap_err().message)
+        let mut cli = Cli::read(line.split(' ')).unwrap();
+        Some(cli.findings.check().err()?.message)
     }
 
     #[test]
@@ -131,7 +130,10 @@ mod tests {
         for server in ["dev", "local", "server", "router", "datanode"] {
             for flag in all.find_subcommand(server).unwrap().get_arguments() {
                 let start = format!("minidynamo {server} --{}", flag.get_long().unwrap_or("-"));
-                let takes = |value| Cli::read(format!("{start} {value}").split(' ')).is_ok();
+                let takes = |value| {
+                    let read = Cli::read(format!("{start} {value}").split(' '));
+                    read.is_ok_and(|cli| !cli.findings.has_refusals())
+                };
                 if (takes("70s") || takes("70KiB")) && !takes("70x") {
                     assert!(!takes("70"), "{start}");
                     refused += 1;

@@ -17,14 +17,15 @@ use super::zookeeper::{Sessions, check_reachable};
 use crate::config::datanode::{Args, CHECK_FILES_EVERY, Settings};
 use crate::config::defaults::{DATANODE_ADMIN_LISTEN, DATANODE_LISTEN};
 use crate::config::file::File;
+use crate::config::findings::Findings;
 use crate::config::machine::Machine;
 use crate::config::{self, dynamodb, timing};
 use crate::failure::Failure;
 use crate::size::Size;
 
 /// Runs a data node until a signal or a fatal error.
-pub fn run(args: &Args, doubts: Vec<String>) -> Result<(), Failure> {
-    let file = File::load(args.common.config.as_deref(), File::defaults())?;
+pub fn run(args: &Args, findings: &mut Findings) -> Result<(), Failure> {
+    let file = File::load(args.common.config.as_deref(), File::defaults(), findings)?;
     let settings = config::over(&args.settings, &file.datanode)?;
     let zookeeper = config::over(&args.zookeeper, &file.zookeeper)?;
     let raft = config::over(&args.raft, &file.raft)?;
@@ -32,6 +33,7 @@ pub fn run(args: &Args, doubts: Vec<String>) -> Result<(), Failure> {
     let security = config::over(&args.security, &file.security)?;
     let insecure_listen = args.insecure_listen.or(file.dynamodb.insecure_listen);
     if args.common.print_config {
+        findings.check()?;
         let dynamodb = dynamodb::Settings {
             insecure_listen,
             ..dynamodb::Settings::default()
@@ -50,18 +52,32 @@ pub fn run(args: &Args, doubts: Vec<String>) -> Result<(), Failure> {
     }
     let hosts = config::required(settings.zookeeper.clone(), "datanode", "zookeeper")?;
     let data_dir = config::required(settings.data_dir.clone(), "datanode", "data-dir")?;
-    let security = Security::of_datanode(security.certs.as_deref(), insecure_listen == Some(true))?;
+    let security = Security::of_datanode(
+        security.certs.as_deref(),
+        insecure_listen == Some(true),
+        findings,
+    );
     let security = Arc::new(security);
-    let sessions = Sessions::new(&hosts, settings.session_timeout, &zookeeper, &security)?;
+    let sessions = Sessions::new(
+        &hosts,
+        settings.session_timeout,
+        &zookeeper,
+        &security,
+        findings,
+    )?;
     let exit_when_stuck = settings.exit_when_stuck.unwrap_or_default();
     let stop_wait = settings.stop_wait;
     let admin_listen = settings.admin_listen.unwrap_or(DATANODE_ADMIN_LISTEN);
-    let mut options = options(settings, data_dir, &raft, &sessions, &security)?;
+    let mut options = options(settings, data_dir, &raft, &sessions, &security, findings);
     options.moved = args.once.moved_data_dir;
     options.new_chroot = args.once.new_chroot;
-    exposure::check(&[Listener::DataNode(options.listen)], &security)?;
+    findings.note(exposure::check(
+        &[Listener::DataNode(options.listen)],
+        &security,
+    ));
+    let doubts = process::accept(&log, findings)?;
     if args.common.check_config {
-        return process::end_check(&log, &doubts);
+        return process::end_check(&doubts);
     }
     process::run(
         &log,
@@ -91,15 +107,22 @@ pub(super) fn options(
     raft: &timing::Raft,
     sessions: &Arc<Sessions>,
     security: &Arc<Security>,
-) -> Result<datanode::Options, Failure> {
-    let tuning = settings.tuning(raft)?;
-    config::mount::check(settings.data_mount.as_deref(), Some(&data_dir))?;
-    directory::check_single_node(&data_dir)?;
+    findings: &mut Findings,
+) -> datanode::Options {
+    let tuning = findings.note(settings.tuning(raft)).unwrap_or_default();
+    findings.note(config::mount::check(
+        settings.data_mount.as_deref(),
+        Some(&data_dir),
+    ));
+    findings.note(directory::check_single_node(&data_dir));
     let listen = settings.listen.unwrap_or(DATANODE_LISTEN);
-    config::check_advertise(listen, settings.advertise.as_deref())?;
+    findings.note(config::check_advertise(
+        listen,
+        settings.advertise.as_deref(),
+    ));
     let mut options = datanode::Options::new(sessions.clone(), data_dir, listen);
     options.advertise = settings.advertise;
-    options.level = config::compatibility::level()?;
+    options.level = config::compatibility::noted_level(findings);
     options.zone = settings.zone;
     options.min_free_bytes = settings.min_free_space.map(|Size(bytes)| bytes);
     options.tuning = tuning;
@@ -108,7 +131,7 @@ pub(super) fn options(
     let interval = settings.check_files_every.unwrap_or(CHECK_FILES_EVERY);
     options.storage = Arc::new(storage.checking_every(interval));
     options.environment.network = security.network(Admits::Members);
-    Ok(options)
+    options
 }
 
 /// Starts a data node. If disk space or file descriptors are lacking, waits for them. `listen_flag`

@@ -43,6 +43,7 @@ use crate::commands::import::Seed;
 use crate::config::defaults::{DYNAMODB_LISTEN, FREE_PORT, ROUTER_ADMIN_LISTEN};
 use crate::config::dev::Args;
 use crate::config::file::File;
+use crate::config::findings::Findings;
 use crate::config::stuck::ExitWhenStuck;
 use crate::config::{self, log};
 use crate::failure::Failure;
@@ -62,8 +63,8 @@ const START_OF_JAR: &str =
 const WARNINGS: &str = "warn,rpc::connection=error";
 
 /// Runs the cluster until a signal ends it.
-pub fn run(args: &Args, doubts: Vec<String>) -> Result<(), Failure> {
-    let load = |defaults| File::load(args.common.config.as_deref(), defaults);
+pub fn run(args: &Args, findings: &mut Findings) -> Result<(), Failure> {
+    let mut load = |defaults| File::load(args.common.config.as_deref(), defaults, findings);
     let mut file = load(File::defaults_of_dev())?;
     if args.settings.port.or(file.dev.port).is_some() {
         let mut defaults = File::defaults_of_dev();
@@ -79,6 +80,7 @@ pub fn run(args: &Args, doubts: Vec<String>) -> Result<(), Failure> {
     let log = config::over(&args.log, &file.log)?;
     let security = args.common.security(&args.security, &file.security)?;
     if args.common.print_config {
+        findings.check()?;
         return config::print_sections(&[
             config::section("dev", &settings)?,
             config::section("security", &security)?,
@@ -90,26 +92,31 @@ pub fn run(args: &Args, doubts: Vec<String>) -> Result<(), Failure> {
             config::section("log", &log)?,
         ]);
     }
-    let security = Security::new(&security, &dynamodb, &backup)?;
-    let plan = Plan::of(&settings, &dynamodb, &zookeeper, &raft, security)?;
-    exposure::check(&plan.listeners(), &plan.security)?;
+    let security = Security::new(&security, &dynamodb, &backup, findings);
+    let plan = Plan::of(&settings, &dynamodb, &zookeeper, &raft, security, findings)?;
+    findings.note(exposure::check(&plan.listeners(), &plan.security));
+    let functions = triggers.open_for_development(
+        file.functions,
+        &plan.seed,
+        &plan.parameters,
+        plan.zookeeper.is_some(),
+    );
     let plan = Plan {
         skips_invalid_items: args.skip_invalid_items,
         interrupted_seed: args.interrupted_seed,
-        controls: controls(args, &plan)?,
-        stores: backup.open()?,
-        functions: triggers.open_for_development(
-            file.functions,
-            &plan.seed,
-            &plan.parameters,
-            plan.zookeeper.is_some(),
-        )?,
+        controls: findings.note(controls(args, &plan)).flatten(),
+        stores: findings.note(backup.open()).unwrap_or_default(),
+        functions: findings.note(functions).flatten(),
         ..plan
     };
     let admin_listen = settings.admin_listen.unwrap_or(ROUTER_ADMIN_LISTEN);
-    config::mount::check(settings.data_mount.as_deref(), settings.data_dir.as_deref())?;
+    findings.note(config::mount::check(
+        settings.data_mount.as_deref(),
+        settings.data_dir.as_deref(),
+    ));
+    let doubts = process::accept(&log, findings)?;
     if args.common.check_config {
-        return process::end_check(&log, &doubts);
+        return process::end_check(&doubts);
     }
     check_ports(&plan, admin_listen, settings.port)?;
     serve(plan, None, log, doubts, admin_listen)

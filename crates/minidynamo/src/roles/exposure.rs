@@ -57,12 +57,13 @@ impl fmt::Display for Listener {
 pub(super) fn check(listeners: &[Listener], security: &Security) -> Result<(), Failure> {
     let open = listeners.iter().filter(|it| !it.is_on_loopback());
     let open: Vec<_> = open.map(Listener::to_string).collect();
-    if open.is_empty() || security.certificates().is_some() || security.is_insecure() {
+    if open.is_empty() || security.wants_tls() || security.is_insecure() {
         return Ok(());
     }
     Err(Failure::usage(format!(
         "other machines could reach {} without TLS: give --certs DIR (see `minidynamo certs \
-         create`), or --insecure-listen if you trust all of them with your data",
+         create`), or --insecure-listen if you trust all of them with your data (in the file: \
+         `insecure_listen = true` under [dynamodb])",
         open.join(", ")
     )))
 }
@@ -70,6 +71,7 @@ pub(super) fn check(listeners: &[Listener], security: &Security) -> Result<(), F
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::findings::Findings;
 
     #[test]
     fn only_loopback_needs_no_flag() {
@@ -88,7 +90,8 @@ mod tests {
             for port in [Listener::DynamoDb, Listener::Grpc, Listener::DataNode] {
                 let listeners = [port(address.parse().unwrap())];
                 for is_insecure in [false, true] {
-                    let security = Security::of_datanode(None, is_insecure).unwrap();
+                    let security =
+                        Security::of_datanode(None, is_insecure, &mut Findings::default());
                     let is_allowed = check(&listeners, &security).is_ok();
                     assert_eq!(is_allowed, is_loopback || is_insecure, "{listeners:?}");
                 }

@@ -17,6 +17,7 @@ use super::takeover::Takeover;
 use super::{directory, exposure, ports};
 use crate::config::datanode::erase_within_millis;
 use crate::config::defaults::FREE_PORT;
+use crate::config::findings::Findings;
 use crate::config::local::Args;
 use crate::config::machine::Machine;
 use crate::config::triggers::Sections;
@@ -26,7 +27,8 @@ use crate::failure::Failure;
 const MIB: u64 = 1 << 20;
 
 /// Runs the database until a signal ends it.
-pub fn run(args: &Args, doubts: Vec<String>) -> Result<(), Failure> {
+pub fn run(args: &Args, findings: &mut Findings) -> Result<(), Failure> {
+    findings.check()?;
     let data = data(args)?;
     let host = if args.insecure_listen {
         Ipv4Addr::UNSPECIFIED
@@ -62,7 +64,12 @@ pub fn run(args: &Args, doubts: Vec<String>) -> Result<(), Failure> {
             is_local: true,
             ..DynamoDb::new(listen)
         }),
-        security: Arc::new(Security::new(&args.security, &access, &args.backup)?),
+        security: Arc::new(Security::new(
+            &args.security,
+            &access,
+            &args.backup,
+            findings,
+        )),
         stores: args.backup.open()?,
         functions: args.triggers.open_for_development(
             Sections::new(),
@@ -96,7 +103,8 @@ pub fn run(args: &Args, doubts: Vec<String>) -> Result<(), Failure> {
             ..Tuning::default()
         },
     };
-    exposure::check(&plan.listeners(), &plan.security)?;
+    findings.note(exposure::check(&plan.listeners(), &plan.security));
+    let doubts = findings.accept()?;
     let takeover = Takeover::of(args, &plan.data);
     dev::serve(plan, takeover, args.log.clone(), doubts, FREE_PORT)
 }

@@ -33,9 +33,14 @@ fn filter(level: &str) -> Result<EnvFilter, Failure> {
     })
 }
 
+/// The filter that these settings ask for.
+pub(super) fn filter_of(settings: &Settings) -> Result<EnvFilter, Failure> {
+    filter(settings.level.as_deref().unwrap_or("info"))
+}
+
 /// Starts logging. It can't be stopped.
 pub(super) fn start(settings: &Settings) -> Result<(), Failure> {
-    let filter = filter(settings.level.as_deref().unwrap_or("info"))?;
+    let filter = filter_of(settings)?;
     let allows_colours = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     let colours = std::io::stderr().is_terminal() && allows_colours;
     let log = tracing_subscriber::fmt()

@@ -15,6 +15,7 @@ use crate::commands::import::InterruptedSeed;
 use crate::config::defaults::{DYNAMODB_LISTEN, ROUTER_LISTEN};
 use crate::config::dev::Settings;
 use crate::config::dynamodb::Listen;
+use crate::config::findings::Findings;
 use crate::config::machine::Machine;
 use crate::config::{self, backup, dynamodb, timing, zookeeper};
 use crate::failure::Failure;
@@ -92,6 +93,7 @@ impl Plan {
         zookeeper: &zookeeper::Settings,
         raft: &timing::Raft,
         security: Security,
+        findings: &mut Findings,
     ) -> Result<Self, Failure> {
         let defaults = Settings::defaults();
         let count = |given: Option<u32>, default: Option<u32>| given.or(default).unwrap_or(1);
@@ -116,10 +118,10 @@ impl Plan {
             flag: "--data-dir",
         };
         let hosts = settings.zookeeper.as_deref();
-        let sessions = |hosts| Sessions::new(hosts, None, zookeeper, &security);
+        let sessions = hosts.map(|it| Sessions::new(it, None, zookeeper, &security, findings));
         let nodes = count(settings.nodes, defaults.nodes);
         let machine = Machine::this().shared_by(nodes);
-        let level = config::compatibility::level()?;
+        let level = config::compatibility::noted_level(findings);
         let most_default_free_bytes = if security.certificates().is_some() {
             datanode::Options::SERVER_FREE_BYTES
         } else if settings.data_dir.is_some() {
@@ -142,9 +144,9 @@ impl Plan {
             skips_invalid_items: false,
             interrupted_seed: None,
             replaces_jar: false,
-            zookeeper: hosts.map(sessions).transpose()?,
+            zookeeper: sessions.transpose()?,
             listen,
-            dynamodb: dynamodb.options(listen)?,
+            dynamodb: dynamodb.options(listen, findings),
             security: Arc::new(security),
             fresh_index_reads: dynamodb.fresh_index_reads.unwrap_or(true),
             stream_shard_age: dynamodb::stream_shard_age(dynamodb.stream_shard_age)?,
@@ -205,13 +207,16 @@ mod tests {
     fn plan(settings: &Settings) -> Result<Plan, Failure> {
         let zookeeper = zookeeper::Settings::defaults();
         let dynamodb = dynamodb::Settings::default();
-        Plan::of(
+        let mut findings = Findings::default();
+        let plan = Plan::of(
             settings,
             &dynamodb,
             &zookeeper,
             &timing::Raft::defaults(),
             Security::default(),
-        )
+            &mut findings,
+        )?;
+        findings.check().map(|()| plan)
     }
 
     #[test]
@@ -267,9 +272,16 @@ mod tests {
                 ..dynamodb::Settings::default()
             };
             let (zookeeper, raft) = (zookeeper::Settings::defaults(), timing::Raft::defaults());
-            let plan =
-                Plan::of(&settings, &dynamodb, &zookeeper, &raft, Security::default()).unwrap();
-            let dynamodb = plan.dynamodb.unwrap();
+            let findings = &mut Findings::default();
+            let plan = Plan::of(
+                &settings,
+                &dynamodb,
+                &zookeeper,
+                &raft,
+                Security::default(),
+                findings,
+            );
+            let dynamodb = plan.unwrap().dynamodb.unwrap();
             assert_eq!(
                 (dynamodb.listen.to_string(), dynamodb.optional),
                 (used.to_owned(), false)

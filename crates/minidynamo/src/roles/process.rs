@@ -31,6 +31,7 @@ use super::signals::{Ending, Signals};
 use super::stop_wait::StopWait;
 use super::stuck;
 use super::terminal::Terminal;
+use crate::config::findings::Findings;
 use crate::config::stuck::ExitWhenStuck;
 use crate::config::{compatibility, log};
 use crate::failure::Failure;
@@ -87,9 +88,14 @@ pub(super) trait Role {
 /// How long to wait for threads that are still running after the shutdown.
 const LAST_WAIT: Duration = Duration::from_secs(1);
 
+/// Ends the reading of the settings: fails with all that is wrong, or returns the doubts.
+pub(super) fn accept(log: &log::Settings, findings: &mut Findings) -> Result<Vec<String>, Failure> {
+    findings.note(logging::filter_of(log));
+    findings.accept()
+}
+
 /// The last step of `--check-config`, in place of [`run`].
-pub(super) fn end_check(log: &log::Settings, doubts: &[String]) -> Result<(), Failure> {
-    logging::start(log)?;
+pub(super) fn end_check(doubts: &[String]) -> Result<(), Failure> {
     for doubt in doubts {
         output::remark(&format!("warning: {doubt}"));
     }

@@ -13,14 +13,15 @@ use super::security::Security;
 use super::zookeeper::{Sessions, check_reachable};
 use crate::config::defaults::{ROUTER_ADMIN_LISTEN, ROUTER_LISTEN};
 use crate::config::file::File;
+use crate::config::findings::Findings;
 use crate::config::router::{Args, Settings};
 use crate::config::{self, backup, dynamodb};
 use crate::failure::Failure;
 use crate::size::Size;
 
 /// Runs a router until a signal or a fatal error.
-pub fn run(args: &Args, doubts: Vec<String>) -> Result<(), Failure> {
-    let file = File::load(args.common.config.as_deref(), File::defaults())?;
+pub fn run(args: &Args, findings: &mut Findings) -> Result<(), Failure> {
+    let file = File::load(args.common.config.as_deref(), File::defaults(), findings)?;
     let settings = config::over(&args.settings, &file.router)?;
     let dynamodb = config::over(&args.dynamodb, &file.dynamodb)?;
     let backup = config::over(&args.backup, &file.backup)?;
@@ -29,6 +30,7 @@ pub fn run(args: &Args, doubts: Vec<String>) -> Result<(), Failure> {
     let security = args.common.security(&args.security, &file.security)?;
     let log = config::over(&args.log, &file.log)?;
     if args.common.print_config {
+        findings.check()?;
         return config::print_sections(&[
             config::section("router", &settings)?,
             config::section("security", &security)?,
@@ -40,15 +42,22 @@ pub fn run(args: &Args, doubts: Vec<String>) -> Result<(), Failure> {
         ]);
     }
     let hosts = config::required(settings.zookeeper.clone(), "router", "zookeeper")?;
-    let security = Arc::new(Security::new(&security, &dynamodb, &backup)?);
-    let sessions = Sessions::new(&hosts, settings.session_timeout, &zookeeper, &security)?;
+    let security = Arc::new(Security::new(&security, &dynamodb, &backup, findings));
+    let sessions = Sessions::new(
+        &hosts,
+        settings.session_timeout,
+        &zookeeper,
+        &security,
+        findings,
+    )?;
     let exit_when_stuck = settings.exit_when_stuck.unwrap_or_default();
     let admin_listen = settings.admin_listen.unwrap_or(ROUTER_ADMIN_LISTEN);
-    let mut options = options(settings, &dynamodb, &backup, &sessions, &security)?;
-    options.functions = triggers.open(file.functions)?;
-    exposure::check(&Listener::of_router(&options), &security)?;
+    let mut options = options(settings, &dynamodb, &backup, &sessions, &security, findings);
+    options.functions = findings.note(triggers.open(file.functions)).flatten();
+    findings.note(exposure::check(&Listener::of_router(&options), &security));
+    let doubts = process::accept(&log, findings)?;
     if args.common.check_config {
-        return process::end_check(&log, &doubts);
+        return process::end_check(&doubts);
     }
     sessions.monitor_servers()?;
     process::run(
@@ -85,21 +94,27 @@ pub(super) fn options(
     backup: &backup::Settings,
     sessions: &Arc<Sessions>,
     security: &Arc<Security>,
-) -> Result<router::Options, Failure> {
+    findings: &mut Findings,
+) -> router::Options {
     let listen = settings.listen.unwrap_or(ROUTER_LISTEN);
-    config::check_advertise(listen, settings.advertise.as_deref())?;
+    findings.note(config::check_advertise(
+        listen,
+        settings.advertise.as_deref(),
+    ));
     let mut options = router::Options::new(sessions.clone(), listen);
     options.advertise = settings.advertise;
-    options.level = config::compatibility::level()?;
-    options.dynamodb = dynamodb.options(listen)?;
+    options.level = config::compatibility::noted_level(findings);
+    options.dynamodb = dynamodb.options(listen, findings);
     options.fresh_index_reads = dynamodb.fresh_index_reads.unwrap_or(false);
-    options.stream_shard_age = dynamodb::stream_shard_age(dynamodb.stream_shard_age)?;
-    backup.open()?.give_to(&mut options)?;
+    let shard_age = dynamodb::stream_shard_age(dynamodb.stream_shard_age);
+    options.stream_shard_age = findings.note(shard_age).unwrap_or_default();
+    findings.note(backup.open().and_then(|it| it.give_to(&mut options)));
     security.give_to(&mut options);
     if let Some(size) = settings.request_memory {
-        options.request_memory = checked_memory(size)?;
+        options.request_memory = findings.note(checked_memory(size)).unwrap_or_default();
     }
-    options.split_bytes = config::router::split_bytes(settings.split_size)?;
+    let split_bytes = config::router::split_bytes(settings.split_size);
+    options.split_bytes = findings.note(split_bytes).unwrap_or_default();
     options.split_by_load = config::router::split_by_load(
         options.split_bytes,
         settings.split_load,
@@ -112,7 +127,7 @@ pub(super) fn options(
         timing.balance_every = timing.balance_every.min(away.saturating_mul(10));
         timing.replace_stopped_after = timing.replace_stopped_after.min(away);
     }
-    Ok(options)
+    options
 }
 
 /// The limit must be large enough for the largest message, because each connection gets only a part

@@ -22,6 +22,7 @@ use tokio::time::timeout;
 use tracing::{info, warn};
 use watchdog::tasks::{restarting_on_thread, spawn_loop};
 
+use crate::config::findings::Findings;
 use crate::config::{backup, dynamodb, security};
 use crate::failure::Failure;
 use crate::folder::{self, KEYS, ZOOKEEPER_PEM};
@@ -43,6 +44,8 @@ pub(super) struct Security {
     keys: Option<(PathBuf, Arc<Keyring>)>,
     backup_keys: Option<(PathBuf, Arc<BackupKeyring>)>,
     audit_log: Option<Arc<AuditLog>>,
+    /// Whether `--certs` is given, also if its files are refused.
+    wants_tls: bool,
     /// `--insecure-listen`
     is_insecure: bool,
     /// Warnings about the settings.
@@ -65,17 +68,22 @@ struct Reading {
 
 impl Security {
     /// For a data node alone, which has no clients.
-    pub(super) fn of_datanode(certs: Option<&Path>, is_insecure: bool) -> Result<Self, Failure> {
+    pub(super) fn of_datanode(
+        certs: Option<&Path>,
+        is_insecure: bool,
+        findings: &mut Findings,
+    ) -> Self {
         let load = |path: &Path| {
             let certificates = Certificates::new(folder::certificates(path)?, now());
             let certificates = certificates.map_err(|error| folder::invalid(path, error))?;
             Ok::<_, Failure>((path.to_owned(), Arc::new(certificates)))
         };
-        Ok(Self {
-            certificates: certs.map(load).transpose()?,
+        Self {
+            certificates: certs.and_then(|path| findings.note(load(path))),
+            wants_tls: certs.is_some(),
             is_insecure,
             ..Self::default()
-        })
+        }
     }
 
     /// For a process with a router.
@@ -83,14 +91,11 @@ impl Security {
         settings: &security::Settings,
         dynamodb: &dynamodb::Settings,
         backup: &backup::Settings,
-    ) -> Result<Self, Failure> {
+        findings: &mut Findings,
+    ) -> Self {
         let certs = settings.certs.as_deref();
-        let of_datanode = Self::of_datanode(certs, dynamodb.insecure_listen == Some(true))?;
-        let load = |path: PathBuf| {
-            let keyring = Keyring::load(&folder::key_files(&path)?);
-            let keyring = keyring.map_err(|error| folder::invalid(&path, error))?;
-            Ok::<_, Failure>((path, Arc::new(keyring)))
-        };
+        let of_datanode =
+            Self::of_datanode(certs, dynamodb.insecure_listen == Some(true), findings);
         let open = |path: &Path| {
             AuditLog::open(path).map(Arc::new).map_err(|error| {
                 Failure::usage(format!(
@@ -103,18 +108,33 @@ impl Security {
             .access_keys
             .clone()
             .or_else(|| Some(certs?.join(KEYS)));
-        Ok(Self {
-            keys: keys.map(load).transpose()?,
-            backup_keys: backup.keys.clone().map(load_backup_keys).transpose()?,
-            audit_log: settings.audit_log.as_deref().map(open).transpose()?,
+        let keys = keys.and_then(|path| {
+            let keyring = folder::load_keys(&path, Keyring::load, findings)?;
+            Some((path, Arc::new(keyring)))
+        });
+        let backup_keys = backup.keys.clone();
+        let backup_keys = backup_keys.and_then(|path| findings.note(load_backup_keys(path)));
+        // Opening it creates the file, which a refused start must not do.
+        let audit_log = settings
+            .audit_log
+            .as_deref()
+            .filter(|_| !findings.has_refusals());
+        Self {
+            keys,
+            backup_keys,
+            audit_log: audit_log.and_then(|path| findings.note(open(path))),
             ..of_datanode
-        })
+        }
     }
 
     /// The folder of `--certs`, and what was last read from it.
     pub(super) fn certificates(&self) -> Option<(&Path, &Arc<Certificates>)> {
         let (folder, certificates) = self.certificates.as_ref()?;
         Some((folder, certificates))
+    }
+
+    pub(super) fn wants_tls(&self) -> bool {
+        self.wants_tls
     }
 
     pub(super) fn has_keys(&self) -> bool {

@@ -20,12 +20,13 @@ use super::{datanode as node_role, router as router_role};
 use crate::config;
 use crate::config::defaults::{ROUTER_ADMIN_LISTEN, ROUTER_LISTEN};
 use crate::config::file::File;
+use crate::config::findings::Findings;
 use crate::config::server::Args;
 use crate::failure::Failure;
 
 /// Runs a server until a signal or a fatal error.
-pub fn run(args: &Args, doubts: Vec<String>) -> Result<(), Failure> {
-    let file = File::load(args.common.config.as_deref(), File::defaults())?;
+pub fn run(args: &Args, findings: &mut Findings) -> Result<(), Failure> {
+    let file = File::load(args.common.config.as_deref(), File::defaults(), findings)?;
     let settings = config::over(&args.settings, &file.server)?;
     let security = args.common.security(&args.security, &file.security)?;
     let mut dynamodb = config::over(&args.dynamodb, &file.dynamodb)?;
@@ -35,6 +36,7 @@ pub fn run(args: &Args, doubts: Vec<String>) -> Result<(), Failure> {
     let raft = config::over(&args.raft, &file.raft)?;
     let log = config::over(&args.log, &file.log)?;
     if args.common.print_config {
+        findings.check()?;
         return config::print_sections(&[
             config::section("server", &settings)?,
             config::section("security", &security)?,
@@ -51,21 +53,29 @@ pub fn run(args: &Args, doubts: Vec<String>) -> Result<(), Failure> {
     let exit_when_stuck = settings.exit_when_stuck.unwrap_or_default();
     let stop_wait = settings.stop_wait;
     let admin_listen = settings.admin_listen.unwrap_or(ROUTER_ADMIN_LISTEN);
-    let security = Arc::new(Security::new(&security, &dynamodb, &backup)?);
-    let sessions = Sessions::new(&hosts, settings.session_timeout, &zookeeper, &security)?;
+    let security = Arc::new(Security::new(&security, &dynamodb, &backup, findings));
+    let sessions = Sessions::new(
+        &hosts,
+        settings.session_timeout,
+        &zookeeper,
+        &security,
+        findings,
+    )?;
     let (node, router) = settings.parts(&mut dynamodb)?;
-    let mut node = node_role::options(node, data_dir, &raft, &sessions, &security)?;
+    let mut node = node_role::options(node, data_dir, &raft, &sessions, &security, findings);
     node.new_chroot = args.once.new_chroot;
     node.moved = args.once.moved_data_dir;
-    let mut router = router_role::options(router, &dynamodb, &backup, &sessions, &security)?;
-    router.functions = triggers.open(file.functions)?;
+    let mut router =
+        router_role::options(router, &dynamodb, &backup, &sessions, &security, findings);
+    router.functions = findings.note(triggers.open(file.functions)).flatten();
     router.local_nodes = node.local_nodes.clone();
     router.also_listen = for_own_commands(router.listen);
     let mut listeners = Listener::of_router(&router);
     listeners.push(Listener::DataNode(node.listen));
-    exposure::check(&listeners, &security)?;
+    findings.note(exposure::check(&listeners, &security));
+    let doubts = process::accept(&log, findings)?;
     if args.common.check_config {
-        return process::end_check(&log, &doubts);
+        return process::end_check(&doubts);
     }
     sessions.monitor_servers()?;
     process::run(

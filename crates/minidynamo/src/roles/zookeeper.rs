@@ -29,6 +29,7 @@ use tokio::net::TcpStream;
 use zookeeper::{Addresses, ConnectOptions, ServerMonitor, Tls, TlsTexts};
 
 use super::security::Security;
+use crate::config::findings::Findings;
 use crate::config::zookeeper::Settings;
 use crate::duration;
 use crate::failure::Failure;
@@ -64,6 +65,7 @@ impl Sessions {
         session_timeout: Option<Duration>,
         settings: &Settings,
         security: &Security,
+        findings: &mut Findings,
     ) -> Result<Arc<Self>, Failure> {
         let servers = hosts.split('/').next().unwrap_or_default();
         let named = |server: &str| !server.is_empty() && !server.starts_with(':');
@@ -76,17 +78,18 @@ impl Sessions {
         let mut options = ConnectOptions::new(hosts);
         options.resolver = |server| Box::pin(resolve(server));
         if let Some(timeout) = session_timeout {
-            if !SESSION_TIMEOUTS.contains(&timeout) {
-                return Err(Failure::usage(format!(
+            if SESSION_TIMEOUTS.contains(&timeout) {
+                options.session_timeout = timeout;
+            } else {
+                findings.refuse(format!(
                     "--session-timeout {} is out of range: choose a value from 500ms to 10m, for \
                      example 6s",
                     duration::format(timeout)
-                )));
+                ));
             }
-            options.session_timeout = timeout;
         }
-        options.credentials = settings.credentials()?;
-        options.tls = settings.tls()?;
+        options.credentials = findings.note(settings.credentials()).flatten();
+        options.tls = findings.note(settings.tls()).flatten();
         if let Some((folder, certificates)) =
             security.certificates().filter(|_| options.tls.is_none())
         {
@@ -103,9 +106,9 @@ impl Sessions {
                 })));
             }
         }
-        options
-            .check()
-            .map_err(|error| Failure::usage(error.to_string()))?;
+        if let Err(error) = options.check() {
+            findings.refuse(error.to_string());
+        }
         Ok(Arc::new(Self {
             options,
             opened: AtomicU64::new(0),
@@ -347,10 +350,15 @@ impl Connect for Sessions {
 mod tests {
     use super::*;
 
+    fn check(hosts: &str, timeout: Option<Duration>, settings: &Settings) -> Result<(), Failure> {
+        let security = Security::default();
+        Findings::default()
+            .run(|it| Sessions::new(hosts, timeout, settings, &security, it).map(drop))
+    }
+
     #[test]
     fn connect_strings_are_checked_before_anything_starts() {
-        let sessions =
-            |hosts| Sessions::new(hosts, None, &Settings::defaults(), &Security::default());
+        let sessions = |hosts| check(hosts, None, &Settings::defaults());
         for hosts in ["zk1:2181", "zk1,zk2:2181/a/b", "[::1]:2181"] {
             assert!(sessions(hosts).is_ok(), "{hosts}");
         }
@@ -363,7 +371,7 @@ mod tests {
             "zk1, zk2",
             "zk1/a/",
         ] {
-            let failure = sessions(hosts).err().unwrap();
+            let failure = sessions(hosts).unwrap_err();
             assert_eq!(failure.exit, 2, "{hosts}");
         }
     }
@@ -372,11 +380,11 @@ mod tests {
     fn a_session_timeout_that_no_session_survives_is_refused() {
         let with = |millis| {
             let timeout = Some(Duration::from_millis(millis));
-            Sessions::new("zk1", timeout, &Settings::defaults(), &Security::default())
+            check("zk1", timeout, &Settings::defaults())
         };
         assert!(with(500).is_ok() && with(600_000).is_ok());
         for millis in [1, 499, 600_001] {
-            assert_eq!(with(millis).err().unwrap().exit, 2, "{millis}");
+            assert_eq!(with(millis).unwrap_err().exit, 2, "{millis}");
         }
     }
 
@@ -407,9 +415,7 @@ mod tests {
             tls_key: file(),
             ..Settings::defaults()
         };
-        let failure = Sessions::new("zk1", None, &settings, &Security::default())
-            .err()
-            .unwrap();
+        let failure = check("zk1", None, &settings).unwrap_err();
         assert_eq!(failure.exit, 2);
         assert!(failure.message.contains("/nonexistent.pem"));
     }

@@ -472,17 +472,63 @@ fn a_router_without_zookeeper_lives_is_not_ready_and_ends_on_sigterm() {
 }
 
 #[test]
-fn a_variable_without_a_unit_stops_a_server() {
-    let mut check = command(&["dev", "--check-config"]);
-    let output = check
-        .env("MINIDYNAMO_MIN_FREE_SPACE", "20")
-        .output()
-        .unwrap();
-    let said = failure(&output, 2);
-    assert!(
-        said.contains("MINIDYNAMO_MIN_FREE_SPACE=20 has no unit"),
-        "{said}"
+fn one_check_names_every_refused_setting_and_changes_nothing() {
+    let folder = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &[u8]| std::fs::write(folder.path().join(name), text).unwrap();
+    write(
+        "old.toml",
+        b"router.replace_after = '600'\ndynamodb.access_keys = 'keys.toml'",
     );
+    write(
+        "keys.toml",
+        b"[[key]]\nid = 'a'\npolicies = ['a.json', 'b.json']\nsecret = 'a long enough secret'\n",
+    );
+    write(
+        "a.json",
+        br#"{"Statement": [{"Effect": "Deny", "Action": "dynamodb:Scna", "Resource": "*"},
+            {"Effect": "Deny", "Action": "dynamodb:Qeury", "Resource": "*"}]}"#,
+    );
+    write("b.json", b"{\xe4}");
+    write("auth", b"a:\xe4");
+    let expected: [&[&str]; 10] = [
+        &["COMPATIBLE_WITH is \"0.6.0\"", "finish that upgrade"],
+        &["--split-load-after 60 has no unit: add one"],
+        &["MINIDYNAMO_SLOW_REQUESTS=2 has no unit: add one"],
+        &["name it MINIDYNAMO_SPLIT_SIZE"],
+        &["name it MINIDYNAMO_BACKUP_KEYS"],
+        &["router.replace_after = \"600\" has no unit: add one"],
+        &["a.json, statement 1", "a.json, statement 2"],
+        &["b.json", "save the file as UTF-8"],
+        &["--zookeeper-auth-file", "save the file as UTF-8"],
+        &["192.0.2.1:7", "--insecure-listen"],
+    ];
+    for role in ["server --data-dir data", "router", "dev --data-dir data"] {
+        let run = |ending: &str| {
+            let line = format!(
+                "{role} --config old.toml --zookeeper 127.0.0.1:1 --zookeeper-auth-file auth \
+                 --audit-log audit --dynamodb-listen 192.0.2.1:7 --split-load-after 60 {ending}"
+            );
+            let mut command = command(&line.split(' ').collect::<Vec<_>>());
+            command.current_dir(folder.path()).envs([
+                ("MINIDYNAMO_COMPATIBLE_WITH", "0.6.0"),
+                ("MINIDYNAMO_SLOW_REQUESTS", "2"),
+                ("MINIDYNAMO_SPLITSIZE", "1GiB"),
+                ("MINIDYNAMO_BACKUP_KEY", "keys"),
+            ]);
+            command.output().unwrap()
+        };
+        let checked = run("--check-config");
+        let listed = text(&checked.stderr);
+        assert_eq!(checked.status.code(), Some(2), "{listed}");
+        assert_eq!(listed.lines().count(), expected.len(), "{listed}");
+        let started = run("--admin-listen 127.0.0.1:0");
+        for parts in expected {
+            let has_parts = |line: &str| parts.iter().all(|it| line.contains(it));
+            assert!(listed.lines().any(has_parts), "{parts:?}: {listed}");
+            assert!(has_parts(failure(&started, 2)), "{parts:?}");
+        }
+    }
+    assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 5);
 }
 
 #[test]
