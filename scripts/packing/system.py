@@ -93,7 +93,7 @@ def build_deb(release: Release, binary: Binary, native: Path, work: Path) -> Pat
     write(tree / "DEBIAN/control", control)
     write(tree / "DEBIAN/conffiles", "".join(f"/{name}\n" for name in files if name.parts[0] == "etc"))
     write(tree / "DEBIAN/md5sums", run("md5sum", *(name for name in files if name.parts[0] != "etc"), cwd=tree))
-    for script in ("postinst", "prerm", "postrm"):
+    for script in ("preinst", "postinst", "prerm", "postrm"):
         write(tree / "DEBIAN" / script, (sources / script).read_bytes(), 0o755)
     package = work / f"minidynamo_{version}_{architecture}.deb"
     # Ubuntu's default is zstd, which Debian 11 can't unpack.

@@ -55,10 +55,23 @@ def restart_and_lose_a_machine(lab):
     load.stop()
 
 
+def refuse_package(server, package):
+    """A drop-in gives the server a flag that the package's binary refuses. Returns the command that removes it."""
+    drop_in, ask = "/etc/systemd/system/minidynamo.service.d/own.conf", "systemctl show -P MainPID minidynamo"
+    command = "/usr/bin/minidynamo server --config /etc/minidynamo/minidynamo.toml $FLAGS"
+    unit = f'[Service]\nEnvironment="FLAGS=--replace-after 600"\nExecStart=\nExecStart={command}'
+    before = server.run(f"mkdir -p $(dirname {drop_in}); echo '{unit}' >{drop_in}; {ask}")
+    refused = server.attempt(f"dpkg --no-triggers --force-confold -i {package}")
+    assert refused.returncode != 0 and "--replace-after 600 has no unit: add one" in refused.stdout, refused.stdout
+    assert server.run(ask) == before
+    return f"rm {drop_in}"
+
+
 def reinstall_and_purge(lab):
     server, pids = lab.servers[0], "systemctl show -P MainPID minidynamo minidynamo-zookeeper"
     before = server.run(pids).split()
-    server.run("dpkg --no-triggers --force-confold -i /var/lib/minidynamo-ansible/package.deb")
+    cure = refuse_package(server, "/var/lib/minidynamo-ansible/package.deb")
+    server.run(f"{cure}; dpkg --no-triggers --configure minidynamo")
     after = server.run(pids).split()
     assert after[0] not in (before[0], "0") and after[1] == before[1], "only the server restarts"
     server.run("dpkg --no-triggers --purge minidynamo")
