@@ -462,6 +462,30 @@ def test_a_run_waits_for_the_last_backup_key(loaded: str, encryption: dict[str, 
         backup_keys.check_active(status, ["b", "c"])
 
 
+def test_the_check_gets_the_operators_drop_ins_and_loses_no_refusal(tmp_path: Path, monkeypatch) -> None:
+    unit = f"""[Service]
+        Environment=GONE=1
+        EnvironmentFile=-{system.VARIABLES}
+        ExecStart=/usr/bin/minidynamo server --config {system.SETTINGS}
+        # ExecStart=/usr/bin/minidynamo server --comment
+        Environment=
+        Environment="FLAGS=--replace-after 600" ZONE=unit
+        EnvironmentFile={tmp_path}/own
+        ExecStart=
+        ExecStart=/usr/bin/minidynamo server --config={system.SETTINGS} \\
+            $FLAGS --zone ${{ZONE}}"""
+    write(tmp_path / "unit", unit)
+    write(tmp_path / "own", "OWN=own")
+    write(tmp_path / "new", "ZONE=new\nOWN=new")
+    write(tmp_path / "systemctl", f'#!/bin/sh\n[ "$1" = cat ] && cat {tmp_path}/unit || echo ALL=all', 0o755)
+    write(tmp_path / "binary", '#!/bin/sh\necho "$* $ALL $OWN ${GONE-none}" >&2; seq 1000 >&2; exit 2', 0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    with pytest.raises(Refusal) as refusal:
+        system.check_settings(tmp_path / "binary", "server", tmp_path / "toml", tmp_path / "new", tmp_path / "keys")
+    flags = f"--config {system.SETTINGS} --replace-after 600 --zone new --certs {system.ETC} --check-config"
+    assert f"server {flags} all own none\n1\n" in str(refusal.value)
+
+
 def test_settings_and_variables_keep_their_values():
     text = "a \"b\" \\ $c 'ä' #"
     settings = {"server": {"workers": 2}, "functions": {"a.b": {"tables": ["x*"], "url": text}}, "x": {"y": True}}

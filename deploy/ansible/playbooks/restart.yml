@@ -15,11 +15,16 @@
     - name: Check
       ansible.builtin.import_tasks: tasks/check.yml
 
-- name: Start stopped servers
+- name: Prepare the servers
   hosts: md_staying
   <<: *play
   tasks:
-    - name: Start
+    - name: Check the settings of all servers, before the first one stops
+      minidynamo.cluster.step:
+        machine: "{{ md_machine }}"
+        name: check_restart
+
+    - name: Start stopped servers
       ansible.builtin.import_tasks: tasks/start.yml
 
 - name: Restart one machine at a time

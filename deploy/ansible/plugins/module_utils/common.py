@@ -93,6 +93,7 @@ def run(
     with_stderr: bool = False,
     user: str | None = None,
     folder: Path | None = None,
+    max_error_length: int = 2000,
 ) -> str:
     """Returns a command's output. A key or a router in the caller's environment does not reach the command.
 
@@ -110,6 +111,6 @@ def run(
     except OSError as error:
         raise Refusal(f"can't run {command[0]}: {error.strerror}") from None
     if check and done.returncode != 0:
-        output = (done.stderr or done.stdout).strip()[-2000:]
+        output = (done.stderr or done.stdout).strip()[-max_error_length:]
         raise CommandFailure(f"{Path(command[0]).name} {command[1]}: {output}", done.returncode)
     return done.stdout + done.stderr if with_stderr else done.stdout

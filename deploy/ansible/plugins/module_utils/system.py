@@ -33,6 +33,8 @@ STAGED = HOME / "staged"
 TOOL = HOME / "minidynamo"
 # The digests of all access keys that the machine has had.
 SEEN_KEYS = HOME / "seen-keys"
+# Room for hundreds of refused settings and policies.
+MAX_REFUSALS_LENGTH = 100_000
 
 
 class Service:
@@ -116,12 +118,61 @@ def parse_variables(text: str) -> dict[str, str]:
     return {name: " ".join(shlex.split(value)) if value.startswith(("'", '"')) else value for name, value in lines}
 
 
+def unit_values(unit: str, name: str) -> list[str]:
+    """The values of a directive in the output of `systemctl cat`. An empty one discards those before it."""
+    values: list[str] = []
+    lines = re.sub(r"(?m)^[ \t]*[#;].*\n", "", unit).replace("\\\n", " ")
+    for value in re.findall(rf"(?m)^[ \t]*{name}[ \t]*=[ \t]*(.*?)[ \t]*$", lines):
+        values = [*values, value] if value else []
+    return values
+
+
+def server_unit() -> str:
+    """The server's unit with all drop-ins, also the operator's. Is empty before the first installation."""
+    return run("systemctl", "cat", SERVER.name, check=False)
+
+
+def server_variables(unit: str, own_file: Path) -> dict[str, str]:
+    """The variables that systemd gives the server once `own_file` has replaced the collection's file."""
+    variables = parse_variables(run("systemctl", "show-environment"))
+    for assignment in shlex.split(" ".join(unit_values(unit, "Environment"))):
+        name, _, value = assignment.partition("=")
+        variables[name] = value
+    files = [Path(it.removeprefix("-")) for it in unit_values(unit, "EnvironmentFile")] or [VARIABLES]
+    for file in files:
+        variables |= parse_variables(read(own_file if file == VARIABLES else file))
+    return variables
+
+
+def server_flags(unit: str, role: str, variables: dict[str, str]) -> list[str]:
+    """The words after the role in the unit's command, with `--flag=value` as two."""
+    words = shlex.split(" ".join(unit_values(unit, "ExecStart")))
+    if role not in words:
+        return ["--config", str(SETTINGS)]
+    flags = []
+    for word in words[words.index(role) + 1 :]:
+        if variable := re.fullmatch(r"\$(\w+)", word):
+            flags += shlex.split(variables.get(variable[1], ""))
+        else:
+            flags.append(re.sub(r"\$\{(\w+)}", lambda it: variables.get(it[1], ""), word))
+    return [part for it in flags for part in (it.split("=", 1) if it.startswith("--") else [it])]
+
+
 def check_settings(binary: Path, role: str, settings: Path, variables: Path, certs: Path, fully: bool = True) -> None:
-    flag = "--check-config" if fully else "--print-config"
+    """Runs the unit's command, with these files in place of the installed ones."""
+    unit = server_unit()
+    environment = server_variables(unit, variables)
+    places = {str(SETTINGS): str(settings), str(ETC): str(certs)}
+    flags = [places.get(it, it) for it in server_flags(unit, role, environment)]
+    if "--certs" not in flags:
+        flags += ["--certs", str(certs)]
+    flags.append("--check-config" if fully else "--print-config")
     try:
-        run(binary, role, "--config", settings, "--certs", certs, flag, variables=parse_variables(read(variables)))
+        run(binary, role, *flags, variables=environment, max_error_length=MAX_REFUSALS_LENGTH)
     except Refusal as refusal:
-        raise Refusal(f"the server would not start with these settings and keys: {refusal}") from None
+        # The operator knows the files by their final names.
+        reasons = str(refusal).replace(str(settings), str(SETTINGS)).replace(str(certs), str(ETC))
+        raise Refusal(f"the server would not start with these settings and keys: {reasons}") from None
 
 
 def zookeeper_epoch(folder: str, name: str = "currentEpoch") -> int:

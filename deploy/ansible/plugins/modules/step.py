@@ -193,18 +193,19 @@ def update(machine: Machine, given: Json) -> bool:
     return zookeeper or server or bool(disabled)
 
 
-def check_restart(machine: Machine) -> None:
+def check_restart(machine: Machine, _given: Json) -> bool:
     system.check_settings(system.BINARY, machine.role, SETTINGS, VARIABLES, ETC)
+    return False
 
 
 def restart(machine: Machine, given: Json) -> bool:
-    check_restart(machine)
+    check_restart(machine, given)
     restart_with_hold(machine, given, zookeeper=bool(machine.zookeeper_id), server=True, with_staged=False)
     return True
 
 
 def prepare_reboot(machine: Machine, given: Json) -> bool:
-    check_restart(machine)
+    check_restart(machine, given)
     machine.hold(given["allow_downtime"])
     return False
 
@@ -278,7 +279,7 @@ STEPS = {
     step.__name__: step
     for step in (
         *(install_keys, check_way_back, retire_zookeeper, start_zookeeper, start_server, wait, forget, update),
-        *(drain, retire_server, verify, restart, prepare_reboot, stop_server),
+        *(drain, retire_server, verify, check_restart, restart, prepare_reboot, stop_server),
         *(try_store, stop_zookeeper, join_zookeeper, await_zookeeper),
     )
 }

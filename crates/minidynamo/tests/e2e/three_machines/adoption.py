@@ -8,6 +8,7 @@ import sys
 from unittest.mock import patch
 
 from changes import play_under_load
+from check import refuse_package
 from lab import BALANCER, ROOT, SERVERS, SITE, STORE, TABLE, Lab, main, say, until
 
 COMMIT = (ROOT / "scripts/last-release").read_text().strip()
@@ -41,6 +42,19 @@ def check_release(lab, package):
 
 def recovery_periods(lab):
     return {it["recovery_days"] for it in lab.status()["backups"]} - {None}
+
+
+def refuse_settings(lab):
+    """The last release takes these settings. Only the last machine has them, and ZooKeeper would restart too."""
+    server = lab.servers[-1]
+    lab.type(f"scp -q {lab.package} root@{server.address}:/var/new.deb")
+    cure = refuse_package(server, "/var/new.deb")
+    server.run("systemctl restart minidynamo")
+    until(lambda: server.attempt("curl -fs http://127.0.0.1:7480/health/caught-up").returncode == 0, "the old binary")
+    lab.type(f"scp -q {OLD}/*.deb root@{server.address}:/var/old.deb")
+    server.run("dpkg --no-triggers --force-confold -i /var/old.deb; ! ls -d /usr/lib/minidynamo")
+    lab.refuses("--replace-after 600 has no unit: add one")
+    server.run(f"{cure}; systemctl daemon-reload")
 
 
 def adopt(lab):
@@ -80,4 +94,5 @@ def with_last_release(*steps):
 
 
 if __name__ == "__main__":
-    sys.exit(with_last_release(set_up_by_hand, adopt, go_back, upgrade_for_good, Lab.check_second_run))
+    steps = set_up_by_hand, refuse_settings, adopt, go_back, upgrade_for_good
+    sys.exit(with_last_release(*steps, Lab.check_second_run))
