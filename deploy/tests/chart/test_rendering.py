@@ -137,6 +137,27 @@ def test_policies_roles_and_issuers_become_files_beside_the_keys():
     assert "minidynamo-access" not in json.dumps(objects["CronJob", "minidynamo-backup"])
 
 
+@pytest.mark.parametrize("options", [[], [EVERYTHING]])
+def test_one_job_checks_what_a_server_would_see(options: list[str]) -> None:
+    objects = render(*options)
+    [job] = [it for (kind, _), it in objects.items() if kind == "Job"]
+    assert job["metadata"]["annotations"]["helm.sh/hook"] == "pre-upgrade"
+    pod, servers_pod = job["spec"]["template"], server(objects)
+    assert pod["metadata"]["labels"] == servers_pod["metadata"]["labels"] | {"app.kubernetes.io/component": "check"}
+    [check], [container] = pod["spec"]["containers"], servers_pod["spec"]["containers"]
+    assert check["args"] == [*container["args"], "--check-config"]
+    for field in ["image", "command", "env", "envFrom", "volumeMounts", "securityContext"]:
+        assert check.get(field) == container.get(field), field
+    for field in ["serviceAccountName", "securityContext", "imagePullSecrets", "tolerations"]:
+        assert pod["spec"].get(field) == servers_pod["spec"].get(field), field
+
+    volumes = json.loads(json.dumps(servers_pod["spec"]["volumes"]).replace("minidynamo-access", "minidynamo-check"))
+    expected = [{"name": "backups", "emptyDir": {}} if it["name"] == "backups" else it for it in volumes]
+    assert pod["spec"]["volumes"] == [{"name": "data", "emptyDir": {}}, *expected]
+    files = [objects.get(("ConfigMap", f"minidynamo-{it}"), {}).get("data") for it in ["check", "access"]]
+    assert files[0] == files[1]
+
+
 @pytest.mark.parametrize(
     ("issuer", "expected"),
     [
@@ -210,7 +231,7 @@ def test_recovery_has_a_default_unless_it_is_off_or_the_way_back_is_kept(setting
     assert variables.get("MINIDYNAMO_BACKUP_DEFAULT_RECOVERY_DAYS") == default
 
 
-def test_only_servers_get_the_backup_keys_in_a_folder_that_the_kubelet_updates() -> None:
+def test_only_servers_and_their_check_get_the_backup_keys_in_a_folder_that_the_kubelet_updates() -> None:
     objects = render(EVERYTHING)
     pod = server(objects)["spec"]
     [container] = pod["containers"]
@@ -220,7 +241,8 @@ def test_only_servers_get_the_backup_keys_in_a_folder_that_the_kubelet_updates()
     assert f"--backup-keys={mount['mountPath']}/{file['path']}" in container["args"]
     assert "subPath" not in mount
     assert volume["secret"]["defaultMode"] == 0o440
-    assert json.dumps(list(objects.values())).count('"456"') == 1
+    readers = [name for (_, name), it in objects.items() if '"456"' in json.dumps(it)]
+    assert sorted(readers) == ["minidynamo-check", "minidynamo-server"]
 
 
 @pytest.mark.parametrize("secret", ["", None])

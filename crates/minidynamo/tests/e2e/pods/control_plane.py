@@ -92,7 +92,8 @@ def add_node(name):
     """The first letter of its name is its zone."""
     room = {"cpu": "16", "memory": "64Gi", "pods": "100"}
     labels = {"kubernetes.io/hostname": name, "kubernetes.io/os": "linux", ZONE: name[0]}
-    create("/api/v1/nodes", name, labels, status={"capacity": room})
+    status = {"capacity": room, "addresses": [{"type": "InternalIP", "address": "127.0.0.1"}]}
+    create("/api/v1/nodes", name, labels, status=status)
 
 
 def provision_volumes():

@@ -3,15 +3,17 @@
 Like a real one, it keeps the grace period with which a pod's deletion began.
 """
 
+import http.server
 import json
 import shutil
 import signal
+import ssl
 import threading
 import time
 
 import network
 from container import Container
-from control_plane import call, items
+from control_plane import FOLDER, call, items
 from machines import SITE
 from volumes import Volumes
 
@@ -61,7 +63,8 @@ class Pod(threading.Thread):
                 network.unplug(self.address)
             shutil.rmtree(self.folder, ignore_errors=True)
         else:
-            self.report("Running", is_ready=True)
+            is_job = self.spec["restartPolicy"] == "Never"
+            self.report("Succeeded" if is_job else "Running", is_ready=not is_job)
             self.deleted.wait()
         if not self.is_lost:
             say(f"{self.name} has stopped")
@@ -125,7 +128,7 @@ class Pod(threading.Thread):
 
 class Kubelet:
     def __init__(self, runs_containers):
-        """Without containers, each pod is ready at once, and stops at once."""
+        """Without containers, each pod is ready or done at once, and stops at once."""
         self.runs_containers = runs_containers
         self.pods, self.crashes = {}, []
         self.unused_addresses = iter(network.ADDRESSES)
@@ -134,6 +137,23 @@ class Kubelet:
         # Pairs of a node and an image.
         self.unpullable = set()
         self.nodes_off = set()
+
+    def serve_logs(self) -> None:
+        """The API server asks for /containerLogs/NAMESPACE/POD/CONTAINER."""
+        kubelet = self
+
+        class Handler(http.server.BaseHTTPRequestHandler):
+            def do_GET(self) -> None:
+                [pod] = [it for it in kubelet.pods.values() if it.name == self.path.split("/")[3]]
+                self.send_response(200)
+                self.end_headers()
+                self.wfile.write(pod.log.read_bytes())
+
+        server = http.server.HTTPServer(("127.0.0.1", 10250), Handler)
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(FOLDER / "apiserver.crt", FOLDER / "apiserver.key")
+        server.socket = context.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
 
     def programs_of(self, image):
         """A tag stands for the binary under test, unless the lab has a folder for it."""

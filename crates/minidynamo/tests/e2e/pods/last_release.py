@@ -75,7 +75,8 @@ def the_new_chart_with_the_old_binary_and_with_both():
     old = releases(cluster)[0]
     cluster.kubelet.unpullable.add((cluster.pod("server-1").node, "registry.example.com/minidynamo:new"))
     cluster.set_values(NEW_TAG | way_back(old))
-    cluster.run("helm -n db upgrade minidynamo ./chart -f values.yaml")
+    # The hook's pod could land on that node.
+    cluster.run("helm -n db upgrade minidynamo ./chart -f values.yaml --no-hooks")
     cluster.until(lambda: cluster.pod("server-1").spec["containers"][0]["image"].endswith(":new"), "the second pod")
     cluster.writers.check("both releases")
     cluster.set_values(OLD_TAG)

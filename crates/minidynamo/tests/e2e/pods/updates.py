@@ -32,7 +32,8 @@ def back_from_an_image_that_one_node_cannot_pull():
     ensemble = [cluster.pod(it) for it in ENSEMBLE]
     cluster.kubelet.unpullable.add((cluster.pod("server-1").node, "registry.example.com/minidynamo:next"))
     cluster.set_values({"image": {"tag": "next"}})
-    cluster.run(HELM)
+    # The hook's pod could land on that node.
+    cluster.run(f"{HELM} --no-hooks")
     cluster.until(lambda: cluster.pod("server-1").spec["containers"][0]["image"].endswith(":next"), "the second pod")
     shell = cluster.start("helm -n db rollback minidynamo --wait --timeout 10m")
     cluster.await_waiting("server-2", "server-1.* does not answer")
@@ -51,7 +52,7 @@ def that_mend_a_broken_cluster():
 
     def deploy_without_waiting(tag):
         cluster.set_values({"image": {"tag": tag}})
-        cluster.run(HELM)
+        cluster.run(f"{HELM} --no-hooks" if tag == "broken" else HELM)
 
     deploy_without_waiting("broken")
     cluster.until(lambda: cluster.kubelet.crashes, "a crash")
@@ -103,6 +104,36 @@ def beside_a_drain_that_waits():
     cluster.writers.check("the drain and the update have ended")
 
 
+def with_refused_settings():
+    cluster = Cluster().install()
+    cluster.kubelet.serve_logs()
+    pods = [cluster.pod(it) for it in SERVERS + ENSEMBLE]
+    objects = "kubectl -n db get statefulsets,configmaps -o jsonpath='{.items[*].spec}{.items[*].data}'"
+    before = cluster.run(objects)
+
+    cluster.set_values({"server": {"settings": {"request-memory": "1MiB"}}, "zookeeper": {"image": {"tag": "next"}}})
+    cluster.refuses("deploy", "--request-memory 1MiB has no room")
+
+    def set_policy(action):
+        deny = {"Statement": {"Effect": "Deny", "Action": action, "Resource": "*"}}
+        trust = {"Statement": {"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": "*"}}}
+        roles = {"shop": {"policies": ["deny.json"], "trust": "trust.json"}}
+        cluster.set_values({"access": {"files": {"deny.json": deny, "trust.json": trust}, "roles": roles}})
+
+    keys = "certs/cluster/keys.toml"
+    cluster.run(f"""sed -i '1i include = "roles.toml"' {keys}
+        grep -q ^token_secret {keys} || sed -i '1i token_secret = "a dummy secret of this test"' {keys}
+        kubectl -n db create secret generic next-certs --from-file=certs/cluster""")
+    cluster.set_values({"server": {"settings": {"request-memory": None}}, "certsSecret": "next-certs"})
+    set_policy("dynamodb:Scna")
+    cluster.refuses("deploy", "`dynamodb:Scna` is no action")
+    assert cluster.run(objects) == before and not any(it.deleted.is_set() for it in pods)
+    cluster.writers.check("Helm has refused")
+
+    set_policy("dynamodb:Scan")
+    assert "minidynamo-check" not in cluster.run(f"{HELM}; kubectl -n db get jobs,configmaps")
+
+
 def of_pods_that_do_not_wait():
     cluster = Cluster()
     cluster.set_values({"stopWaitMinutes": 0})
@@ -112,7 +143,7 @@ def of_pods_that_do_not_wait():
     cluster.writers.check("a server is cut off", may_fail=True)
     cluster.set_values({"stopWaitMinutes": None})
     cluster.refuses("deploy", "pre-upgrade hooks failed")
-    assert "don't stop now" in cluster.run("kubectl -n db logs job/minidynamo-ok-to-stop --all-containers")
+    assert "don't stop now" in cluster.run("kubectl -n db logs job/minidynamo-check --all-containers")
     assert all(it.is_alive() for it in pods)
     cluster.cut_off("server-0", works=True)
     cluster.avoided.add(pods[0].address)
@@ -150,6 +181,7 @@ if __name__ == "__main__":
         that_mend_a_broken_cluster,
         that_mend_the_first_server,
         beside_a_drain_that_waits,
+        with_refused_settings,
         of_pods_that_do_not_wait,
         stops_of_all_pods_end,
     )
