@@ -21,12 +21,22 @@ function excerpt(text, start) {
 }
 
 /**
+ * A string has its invisible characters spelt out, but no quotes.
+ * @param {Value | undefined} value
+ */
+function textOf(value) {
+  if (!value) return "";
+  const text = quotedPreview(value, Infinity);
+  return "S" in value ? text.slice(1, -1) : text;
+}
+
+/**
  * @param {Value} [before]
  * @param {Value} [after]
  * @returns {{before: string, after: string, isCut: boolean}} The text of an absent value is empty.
  */
 export function excerpts(before, after) {
-  const [old, current] = [before, after].map((value) => (value ? quotedPreview(value, Infinity) : ""));
+  const [old, current] = [before, after].map(textOf);
   const isCut = Math.max(old.length, current.length) > ROOM;
   let equal = 0;
   while (equal < old.length && old[equal] === current[equal]) equal++;

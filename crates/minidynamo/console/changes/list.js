@@ -25,7 +25,7 @@ const MOST_DIFFERENCES = 8;
 function valueOf(value, text) {
   if (!value) return h("small", {}, "absent");
   const type = typeOf(value);
-  return h("span", { class: `value type-${type}` }, text);
+  return h("span", { class: `value type-${type}` }, type === "S" ? `"${text}"` : text);
 }
 
 /**

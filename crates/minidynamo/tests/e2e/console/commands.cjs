@@ -1,13 +1,13 @@
 // The server that import.cjs and errors.cjs use, through its command line and DynamoDB's port.
 const { spawnSync } = require("node:child_process");
 
-const [url, binary, router, folder, dynamodbAddress] = process.argv.slice(2);
+const [url, binary, router, folder, endpoint] = process.argv.slice(2);
 
 const minidynamo = (...words) => spawnSync(binary, ["--router", router, ...words], { cwd: folder, encoding: "utf8" });
 
 /** Returns an error's body too. */
 async function dynamodb(operation, request) {
-  const response = await fetch(`http://${dynamodbAddress}`, { method: "POST", headers: { "x-amz-target": `DynamoDB_20120810.${operation}` }, body: JSON.stringify(request) });
+  const response = await fetch(endpoint, { method: "POST", headers: { "x-amz-target": `DynamoDB_20120810.${operation}` }, body: JSON.stringify(request) });
   return response.json();
 }
 
