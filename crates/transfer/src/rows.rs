@@ -9,6 +9,7 @@ mod layout;
 mod number;
 mod questions;
 mod survey;
+mod totals;
 mod watch;
 
 use std::collections::BTreeSet;

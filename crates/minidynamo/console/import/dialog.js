@@ -13,7 +13,7 @@ import { contentOf, readFile } from "./file.js";
 /** @typedef {import("../api.js").Table} Table */
 /** @typedef {import("../items/values.js").Item} Item */
 /** @typedef {import("./file.js").Choices} Choices */
-/** @typedef {import("./file.js").Verdict} Verdict */
+/** @typedef {import("./file.js").Answer} Answer */
 
 /** @type {[string, string][]} What to do if the table has another item with an item's key. */
 const IF_EXISTING = [["stop", "Stop the import"], ["keep", "Keep the table's item"], ["overwrite", "Overwrite it, with all its attributes"]];
@@ -31,14 +31,11 @@ function refusal(problem, cure) {
   return h("div", { class: "notice bad", role: "alert" }, h("p", {}, `${problem}.`), cure && h("p", {}, cure));
 }
 
-/**
- * @param {Verdict} verdict
- * @param {Item[]} items
- */
-function summary(verdict, items) {
+/** @param {Answer} answer */
+function summary({ verdict, items, preview: first }) {
   return [
-    h("p", { role: "status" }, h("strong", {}, `The file has ${count(items.length, "item")}.`), verdict.preview.length > 0 && " These are among the first:"),
-    ...verdict.preview.map((item) => h("code", {}, preview({ M: item }, 300))),
+    h("p", { role: "status" }, h("strong", {}, `The file has ${count(items.length, "item")}.`), first.length > 0 && " These are among the first:"),
+    ...first.map((item) => h("code", {}, preview({ M: item }, 300))),
     ...verdict.warnings.map(warning),
   ];
 }
@@ -46,11 +43,11 @@ function summary(verdict, items) {
 /**
  * @param {string} table
  * @param {File} file
- * @param {boolean} isCsv
  */
-function commandHint(table, file, isCsv) {
+function commandHint(table, file) {
+  const isCsv = /\.[ct]sv(\.gz)?$/i.test(file.name);
   const command = commandLine("import", [table, file.name], isCsv ? ["--format", "csv"] : []);
-  return [h("p", { class: "hint" }, "The command line reads larger files, folders and templates:"), commandBlock(command)];
+  return [h("p", { class: "hint" }, "The command line has no limit of size or time:"), commandBlock(command)];
 }
 
 /**
@@ -95,7 +92,7 @@ async function putAll(table, items, ifExisting, stop, progress) {
 function lossFields(losses, changed) {
   const { box, element } = checkbox("Accept this loss");
   box.onchange = () => changed(box.checked);
-  return [...losses.map(warning), element];
+  return [...losses.map(warning), element, h("p", { class: "hint" }, "The last item of each key then stays.")];
 }
 
 /**
@@ -129,23 +126,21 @@ export function importFile(table, changed) {
   /**
    * @param {File} file
    * @param {Choices} choices
-   * @param {{verdict: Verdict, items: Item[]}} answer
+   * @param {Answer} answer
    */
-  function showAnswer(file, choices, { verdict, items }) {
+  function showAnswer(file, choices, answer) {
+    const { verdict, items } = answer;
     const { csv, problem, misfit, losses } = verdict;
     const focused = document.activeElement?.ariaLabel;
     show(fields, csv && choiceFields(table, csv, choices, () => void check(file, choices)));
     [...fields.querySelectorAll("select")].find((it) => it.ariaLabel === focused)?.focus();
-    if (problem) {
-      const cure = request(csv);
-      return show(report, refusal(problem, cure), !cure && commandHint(name, file, Boolean(csv)));
-    }
+    if (problem) return show(report, refusal(problem, request(csv)));
     if (misfit) ifExisting.onchange = () => void check(file, choices);
     if (misfit && ifExisting.value !== "keep") return show(report, refusal(misfit, "Correct it. If the table has this item already, choose to keep the table's item."));
     if (items.length === 0) return show(report, failed("This file has no items."));
     ready = { file, items };
     allowSubmit(dialog, losses.length === 0);
-    show(report, summary(verdict, items), losses.length > 0 && lossFields(losses, (isAccepted) => allowSubmit(dialog, isAccepted)));
+    show(report, summary(answer), losses.length > 0 && lossFields(losses, (isAccepted) => allowSubmit(dialog, isAccepted)));
   }
 
   /**
@@ -159,13 +154,13 @@ export function importFile(table, changed) {
     ready = undefined;
     ifExisting.onchange = null;
     allowSubmit(dialog, false);
-    show(report, file && loading("the file"));
+    show(report, file && [loading("the file"), h("p", { class: "hint" }, "The router checks one file at a time, for at most 3 minutes.")]);
     if (!file) return;
     try {
       const answer = await readFile(name, file, choices, signal);
       if (!signal.aborted) showAnswer(file, choices, answer);
     } catch (error) {
-      if (!signal.aborted) show(report, failed(error), commandHint(name, file, /\.[ct]sv(\.gz)?$/i.test(file.name)));
+      if (!signal.aborted) show(report, failed(error), commandHint(name, file));
     }
   }
 

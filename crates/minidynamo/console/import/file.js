@@ -16,8 +16,8 @@ import { about, call } from "../api.js";
  * @property {string[]} warnings
  * @property {string[]} losses
  * @property {string | null} misfit The first item that an index would refuse. The table may have it from a time before the index.
- * @property {Item[]} preview The first items, as the table would store them.
  */
+/** @typedef {{verdict: Verdict, items: Item[], preview: Item[]}} Answer The items have different keys. The preview has the first ones as the table would store them. */
 
 /**
  * The content of a file. A browser refuses to read one that has changed since the user chose it.
@@ -32,7 +32,7 @@ export function contentOf(file) {
  * @param {File} file
  * @param {Choices} choices
  * @param {AbortSignal} signal
- * @returns {Promise<{verdict: Verdict, items: Item[]}>} The items have different keys.
+ * @returns {Promise<Answer>}
  */
 export async function readFile(table, file, choices, signal) {
   const line = JSON.stringify({ ...choices, name: file.name, types: Object.fromEntries(choices.types) });

@@ -6,7 +6,7 @@ import { count, moment } from "../format.js";
 import { sleep, withRetries } from "../work.js";
 import { backupName } from "./backups.js";
 import { wayBackNotice } from "./recovery.js";
-import { markUnfinished, readUnfinished } from "./unfinished.js";
+import { PREFIX, markUnfinished, readUnfinished } from "./unfinished.js";
 
 /** @typedef {import("../api.js").Table} Table */
 
@@ -40,7 +40,7 @@ export class Safeguard {
   #earlier = h("div", { role: "status" });
   #promise = h("p", { class: "notice first" });
   #withoutBackup;
-  #freshName = backupName("before-emptying");
+  #freshName = backupName(PREFIX);
   /** @type {import("./unfinished.js").Unfinished | undefined} */
   #unfinished;
 
@@ -69,7 +69,8 @@ export class Safeguard {
   #render() {
     const earlier = this.#unfinished;
     const story = earlier && `An emptying from ${moment(earlier.time)} is not finished. The backup ${earlier.name} has all ${count(earlier.items, "item")} from before it.`;
-    patch(this.#earlier, story && h("p", { class: "notice good" }, story));
+    const later = earlier && earlier.later.length > 0 && ` For items that were written since, see ${earlier.later.join(", ")}.`;
+    patch(this.#earlier, story && h("p", { class: "notice good" }, story, later));
     const content = this.#continued ? "the items that are left" : "the items, and you can restore it under Backups";
     patch(this.#promise, `The backup ${this.#nextName} will have ${content}. It lacks what clients write after it has begun.`);
     this.#promise.hidden = !this.#choice.box.checked;
@@ -100,10 +101,10 @@ export class Safeguard {
     try {
       await backUp(this.#table, name, stop, progress);
     } finally {
-      this.#freshName = backupName("before-emptying");
+      this.#freshName = backupName(PREFIX);
     }
     if (isRest) return `${earlier} The backup ${name} has those that were left, with later writes.`;
-    await withRetries(() => markUnfinished(this.#table, name), stop);
+    if (!this.#unfinished) await withRetries(() => markUnfinished(this.#table, name), stop);
     return ` The backup ${name} has the items.${earlier}`;
   }
 }

@@ -12,10 +12,13 @@ import { fullBackupOf, listBackups, restName } from "./backups.js";
  * @property {string} name Of its backup.
  * @property {number} time
  * @property {number} items
+ * @property {string[]} later The ordinary backups of later attempts. The table may have had other items by then.
  * @property {string} nextName For a backup of the rest.
  */
 
 const TAG = "unfinished-emptying";
+/** How the names of all these backups begin. */
+export const PREFIX = "before-emptying";
 
 /**
  * A key's policies may forbid tags, and a table may have no room for another. Neither keeps the user from emptying it.
@@ -53,7 +56,9 @@ async function read({ TableName, TableArn }) {
   if (!full) return undefined;
   const { SourceItemCount: items } = await dynamodb("DescribeBackup", { BackupArn: full.BackupArn });
   const rests = backups.filter((it) => fullBackupOf(it.BackupName) === name);
-  return { name, items, time: full.BackupCreationDateTime, nextName: restName(name, rests.length + 1) };
+  const time = full.BackupCreationDateTime;
+  const later = backups.filter((it) => it.BackupName.startsWith(PREFIX) && it.BackupStatus === "AVAILABLE" && it.BackupCreationDateTime > time && !rests.includes(it));
+  return { name, items, time, later: later.map((it) => it.BackupName), nextName: restName(name, rests.length + 1) };
 }
 
 /**

@@ -1,8 +1,8 @@
 //! `read-file/TABLE`: reads a file with the code of `import`, and writes nothing.
 //!
 //! The request has one line of JSON with the user's [choices](choices::Choices), and then the file.
-//! The answer has a [`Verdict`], and then the items. The page writes them with the user's key, so it
-//! writes exactly what it has shown.
+//! The answer has a [`Verdict`], the items, and a preview of them. The page writes the items with the
+//! user's key, so it writes exactly what it has shown.
 //!
 //! The right to write comes first. The file, its readers and its keys count against
 //! `--request-memory`. The items don't, because they leave in small pieces.
@@ -55,7 +55,6 @@ struct Verdict {
     warnings: Vec<String>,
     losses: Vec<String>,
     misfit: Option<String>,
-    preview: Vec<Value>,
 }
 
 impl Verdict {
@@ -71,7 +70,6 @@ impl Verdict {
         Self {
             losses: findings.losses,
             misfit: findings.misfit,
-            preview: findings.preview,
             ..self
         }
     }
@@ -226,8 +224,9 @@ fn answer(verdict: &Verdict, checked: Option<Checked>, held: Arc<Held>, deadline
         send(start)?;
         let mut piece = String::new();
         let mut comma = "";
+        let mut preview = Vec::new();
         if let Some(checked) = checked {
-            checked.pass_items(|item| {
+            preview = checked.pass_items(|item| {
                 piece.extend([comma, item]);
                 comma = ",";
                 if piece.len() < PIECE_BYTES {
@@ -236,7 +235,7 @@ fn answer(verdict: &Verdict, checked: Option<Checked>, held: Arc<Held>, deadline
                 send(std::mem::take(&mut piece))
             })?;
         }
-        send(piece + "]}")
+        send(format!(r#"{piece}],"preview":{}}}"#, json!(preview)))
     });
     let pieces = futures::stream::poll_fn(move |context| receiver.poll_recv(context));
     Body::from_stream(pieces.map(Ok::<_, Infallible>))

@@ -11,21 +11,11 @@ use serde_json::Value;
 
 use super::guess::{Cell, Doubt, QuotedNumbers, Quotes, Tally, is_missing};
 use super::number::Decimal;
+use super::totals::Totals;
 use super::{Column, Csv, File, questions, shown};
 use crate::error::{Error, Problem};
 use crate::schema::Schema;
 use crate::text::Bytes;
-
-/// What spreadsheets and people write before their sums.
-const TOTALS: [&str; 7] = [
-    "total",
-    "totals",
-    "grand total",
-    "sum",
-    "summe",
-    "gesamt",
-    "gesamtergebnis",
-];
 
 /// How to read the columns. [`Survey::choose`] makes it.
 #[derive(Debug, Clone, Default)]
@@ -55,6 +45,8 @@ pub struct Survey {
     most_columns: usize,
     /// Spreadsheets write semicolons where the comma is the decimal mark.
     has_semicolons: bool,
+    /// Those at the end of the first file that has some.
+    totals: Option<Totals>,
     remarks: Vec<String>,
 }
 
@@ -92,6 +84,7 @@ impl Survey {
             columns: BTreeMap::new(),
             most_columns,
             has_semicolons: false,
+            totals: None,
             remarks: Vec::new(),
         }
     }
@@ -129,20 +122,16 @@ impl Survey {
                 Ok(cells) => {
                     add_row(name, &file, &cells, &mut tallies);
                     quoted = quoted_numbers(quoted, &file, &cells);
-                    totals = has_totals(&file, &cells).then_some(line);
+                    totals = Totals::in_row(name, &file, &cells);
                 }
                 Err(_) if line <= skipped => {}
                 Err(text) => return Err(Problem::at(line, text)),
             }
         }
-        if let Some(line) = totals {
-            let text = "the last row looks like totals: remove it. If it is an item, name the \
-                        types of its numbers with --types";
-            return Err(Problem::at(line, text));
-        }
         for tally in tallies.into_iter().flatten() {
             tally.end_file(quoted);
         }
+        self.totals = self.totals.take().or(totals);
         Ok(file.lines())
     }
 
@@ -208,9 +197,13 @@ impl Survey {
     pub fn proposals(&self) -> Vec<Proposal> {
         let mut columns: Vec<_> = self.columns.iter().collect();
         columns.sort_by_key(|(_, column)| column.position);
+        let has_sum = |name: &String| self.totals.iter().any(|it| it.columns.contains(name));
         let proposal = |(name, column): (&String, &Surveyed)| Proposal {
             name: name.clone(),
-            kind: column.kind().ok().map(|it| it.unwrap_or(Kind::S)),
+            kind: match column.kind() {
+                Ok(kind) if !has_sum(name) => Some(kind.unwrap_or(Kind::S)),
+                _ => None,
+            },
             needs_sample: column.needs_sample(),
         };
         columns.into_iter().map(proposal).collect()
@@ -218,6 +211,9 @@ impl Survey {
 
     /// Decides all columns.
     pub fn choose(self, csv: &Csv) -> Result<Choices, Error> {
+        if let Some(totals) = self.totals {
+            return Err(totals.question());
+        }
         let mut choices = Choices::default();
         for (name, column) in &self.columns {
             let kind = column.kind();
@@ -283,23 +279,6 @@ fn add_row(name: &Arc<str>, file: &File<'_>, cells: &[&str], tallies: &mut [Opti
             });
         }
     }
-}
-
-/// Whether a row has a word like `Total`, and then only numbers, one of them without a named type.
-fn has_totals(file: &File<'_>, cells: &[&str]) -> bool {
-    let cells = cells.iter().map(|it| it.trim()).zip(&file.columns);
-    let mut filled = cells.filter(|(cell, _)| !cell.is_empty());
-    let label = filled.next().map_or("", |it| it.0.trim_end_matches(':'));
-    let is_number = |cell| {
-        Decimal::Point
-            .read(cell)
-            .or(Decimal::Comma.read(cell))
-            .is_some()
-    };
-    !file.is_download()
-        && TOTALS.iter().any(|it| label.eq_ignore_ascii_case(it))
-        && filled.clone().all(|(cell, _)| is_number(cell))
-        && filled.any(|(_, column)| column.named.is_none())
 }
 
 /// What a file's quotes mean after one more row.

@@ -72,6 +72,7 @@ fn a_survey_proposes_what_is_clear_and_asks_about_the_rest() {
     for (bytes, topic) in [
         (&b"id,b\na,5\nb,n/a"[..], Topic::Type("b".to_owned())),
         (b"id;price\n1;1.299\n2;15", Topic::Decimal),
+        (b"id,b\na,5\nTotal,5", Topic::Type("b".to_owned())),
         (b"id\nK\xf6ln", Topic::Encoding),
     ] {
         let chosen = survey(bytes).and_then(|it| it.choose(&Csv::default()));

@@ -37,8 +37,6 @@ pub(crate) struct Findings {
     pub(crate) losses: Vec<String>,
     /// The first item that an index would refuse. `import` takes it only with `--keep-existing`.
     pub(crate) misfit: Option<String>,
-    /// The first items, as the table would store them: `01067` is `1067`.
-    pub(crate) preview: Vec<Value>,
 }
 
 /// A file whose items are all valid.
@@ -55,7 +53,6 @@ impl Plan {
     ) -> Result<(Checked, Findings), Failure> {
         let mut ledger = Ledger::in_memory()?;
         let mut json_bytes = 0;
-        let mut preview = Vec::new();
         let mut findings = self.read(|batch| {
             json_bytes += batch.bytes;
             if json_bytes > MAX_JSON_BYTES {
@@ -66,12 +63,8 @@ impl Plan {
                 )));
             }
             reserve(Ledger::bytes_for(&batch))?;
-            if preview.len() < PREVIEW_ITEMS {
-                preview.extend(batch.entries.iter().map(|it| as_stored(&it.item)));
-            }
             ledger.add(&batch)
         })?;
-        findings.preview = preview.into_iter().flatten().collect();
         let repeats = ledger.compare()?;
         findings.losses.extend(repeats.map(|it| it.loss()));
         Ok((Checked { plan: self, ledger }, findings))
@@ -92,16 +85,21 @@ impl Plan {
 }
 
 impl Checked {
-    /// Passes each item's JSON to `take`.
+    /// Passes each item's JSON to `take`. Returns the first ones as the table would store them:
+    /// `01067` is `1067`.
     pub(crate) fn pass_items(
         mut self,
         mut take: impl FnMut(&str) -> Result<(), Failure>,
-    ) -> Result<(), Failure> {
-        let read = self.plan.read(|mut batch| {
+    ) -> Result<Vec<Value>, Failure> {
+        let mut preview = Vec::new();
+        self.plan.read(|mut batch| {
             self.ledger.keep_last(&mut batch)?;
+            if preview.len() < PREVIEW_ITEMS {
+                preview.extend(batch.entries.iter().map(|it| as_stored(&it.item)));
+            }
             batch.entries.iter().try_for_each(|it| take(&it.item.json))
-        });
-        read.map(drop)
+        })?;
+        Ok(preview.into_iter().flatten().collect())
     }
 }
 
@@ -207,7 +205,7 @@ mod tests {
             items.push_str(it);
             Ok(())
         });
-        assert_eq!(passed, Ok(()));
+        assert_eq!(passed.unwrap()[0], json!({"id": {"S": "b"}}));
         assert_eq!(items, r#"{"id":{"S":"b"}}{"id":{"S":"a"},"n":{"N":"2"}}"#);
     }
 

@@ -162,14 +162,14 @@ async function keepsAnItemThatAnIndexHasLeftOut() {
 
 async function refusesTemplatesAndLargeFiles() {
   for (const [name, content, expected] of [
-    ["serverless.yml", "service: shop\nprovider: {name: aws}\nresources: ${file(goods.json)}", "this is a template"],
+    ["serverless.yml", "service: shop\nprovider: {name: aws}\nresources: ${file(goods.json)}", "this is a template, which may read other files"],
     ["large.json", " ".repeat(25_000_000), "arge.json: the file has more than 20 MB"],
     ["packed.json.gz", gzipSync(" ".repeat(20_000_001)), "acked.json.gz: the file has more than 20 MB"],
   ]) {
     await choose(name, content);
     await see(expected);
-    await see(`minidynamo import goods ${name}`);
   }
+  await see("minidynamo import goods packed.json.gz");
 }
 
 run(

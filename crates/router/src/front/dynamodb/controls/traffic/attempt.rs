@@ -142,9 +142,7 @@ impl Attempt<'_> {
         }
         let (request, plan, call) = (self.request, &mut state.plan, &mut state.call);
         for name in parts.iter().map(|it| it.table.name.as_str()) {
-            if !call.tables.iter().any(|it| it == name) {
-                call.tables.push(name.to_owned());
-            }
+            call.add_table(name);
         }
         match parts.first() {
             Some(first) => call.index = first.index.map(str::to_owned),
@@ -348,7 +346,9 @@ impl Attempt<'_> {
             ..
         } = std::mem::take(&mut *self.state.lock());
         if !is_admitted {
-            call.tables = table_names::named(self.operation, self.request);
+            for name in table_names::named(self.operation, self.request) {
+                call.add_table(&name);
+            }
             call.index = tables::named_index(self.request);
         }
         if plan.loss.is_some() {

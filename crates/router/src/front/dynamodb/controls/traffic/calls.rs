@@ -45,6 +45,12 @@ pub(super) struct Reason {
 }
 
 impl Call {
+    pub(super) fn add_table(&mut self, name: &str) {
+        if !self.tables.iter().any(|it| it == name) {
+            self.tables.push(name.to_owned());
+        }
+    }
+
     pub(super) fn set_error(&mut self, error: &Error) {
         self.error = Some(error.exception.name());
         self.message = Some(error.message.clone()).filter(|it| !it.is_empty());
