@@ -1,7 +1,11 @@
 {{- /*
 Before an upgrade changes anything, the new image checks the new settings. The pod is a copy of a server's, so it has
 the same arguments, variables and files. It gets empty folders for the data and the backups.
+
+`helm template` renders none of this. Argo CD would run the hook also at its first sync, before the ServiceAccount
+exists, and `kubectl apply` can't change a Job.
 */ -}}
+{{- if .Release.IsUpgrade }}
 {{- $name := include "minidynamo.name" . }}
 {{- $check := list . "check" }}
 {{- /* fromYaml reads the first object of a file. */}}
@@ -83,4 +87,5 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-weight: "-1"
 data: {{ (include (print .Template.BasePath "/access.yaml") . | fromYaml).data | toJson }}
+{{- end }}
 {{- end }}

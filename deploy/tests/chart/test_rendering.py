@@ -139,7 +139,7 @@ def test_policies_roles_and_issuers_become_files_beside_the_keys():
 
 @pytest.mark.parametrize("options", [[], [EVERYTHING]])
 def test_one_job_checks_what_a_server_would_see(options: list[str]) -> None:
-    objects = render(*options)
+    objects = render("--is-upgrade", *options)
     [job] = [it for (kind, _), it in objects.items() if kind == "Job"]
     assert job["metadata"]["annotations"]["helm.sh/hook"] == "pre-upgrade"
     pod, servers_pod = job["spec"]["template"], server(objects)
@@ -156,6 +156,10 @@ def test_one_job_checks_what_a_server_would_see(options: list[str]) -> None:
     assert pod["spec"]["volumes"] == [{"name": "data", "emptyDir": {}}, *expected]
     files = [objects.get(("ConfigMap", f"minidynamo-{it}"), {}).get("data") for it in ["check", "access"]]
     assert files[0] == files[1]
+
+
+def test_tools_that_apply_the_templates_get_no_hook() -> None:
+    assert "helm.sh/hook" not in json.dumps(list(render(EVERYTHING).values()))
 
 
 @pytest.mark.parametrize(
@@ -232,7 +236,7 @@ def test_recovery_has_a_default_unless_it_is_off_or_the_way_back_is_kept(setting
 
 
 def test_only_servers_and_their_check_get_the_backup_keys_in_a_folder_that_the_kubelet_updates() -> None:
-    objects = render(EVERYTHING)
+    objects = render("--is-upgrade", EVERYTHING)
     pod = server(objects)["spec"]
     [container] = pod["containers"]
     [volume] = [it for it in pod["volumes"] if it.get("secret", {}).get("secretName") == "456"]
