@@ -1,6 +1,6 @@
 {{- /*
 Before an upgrade changes anything, the new image checks the new settings. The pod is a copy of a server's, so it has
-the same arguments, variables and files. It gets empty folders for the data and the backups.
+the same arguments, variables and files. It gets empty folders for the data and the backups, and can only read the rest.
 
 `helm template` renders none of this. Argo CD would run the hook also at its first sync, before the ServiceAccount
 exists, and `kubectl apply` can't change a Job.
@@ -15,6 +15,11 @@ exists, and `kubectl apply` can't change a Job.
 {{- $_ = set $container "args" (append $container.args "--check-config") }}
 {{- $_ = set $container "resources" (include "minidynamo.resources" (dict "cpu" "10m" "memory" .Values.server.memory) | fromYaml).resources }}
 {{- $_ = set $container.resources.requests "memory" "128Mi" }}
+{{- range $container.volumeMounts }}
+{{- if not (has .name (list "data" "backups")) }}
+{{- $_ = set . "readOnly" true }}
+{{- end }}
+{{- end }}
 
 {{- $volumes := list (dict "name" "data" "emptyDir" dict) }}
 {{- range $server.spec.volumes }}
@@ -58,6 +63,8 @@ metadata:
     helm.sh/hook-output-log-policy: hook-failed
 spec:
   backoffLimit: 0
+  # Ten minutes to get a node and the image, and one for each question.
+  activeDeadlineSeconds: {{ add 600 (mul 60 (len $questions)) }}
   template:
     metadata:
       # With a server's component, the pod would join the Services and the disruption budget.

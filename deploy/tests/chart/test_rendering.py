@@ -146,8 +146,11 @@ def test_one_job_checks_what_a_server_would_see(options: list[str]) -> None:
     assert pod["metadata"]["labels"] == servers_pod["metadata"]["labels"] | {"app.kubernetes.io/component": "check"}
     [check], [container] = pod["spec"]["containers"], servers_pod["spec"]["containers"]
     assert check["args"] == [*container["args"], "--check-config"]
-    for field in ["image", "command", "env", "envFrom", "volumeMounts", "securityContext"]:
+    for field in ["image", "command", "env", "envFrom", "securityContext"]:
         assert check.get(field) == container.get(field), field
+    mounts = [it if it["name"] in ("data", "backups") else it | {"readOnly": True} for it in container["volumeMounts"]]
+    assert check["volumeMounts"] == mounts
+    assert job["spec"]["activeDeadlineSeconds"] == 600
     for field in ["serviceAccountName", "securityContext", "imagePullSecrets", "tolerations"]:
         assert pod["spec"].get(field) == servers_pod["spec"].get(field), field
 
