@@ -85,6 +85,16 @@ def test_a_refused_server_keeps_its_binary_until_the_settings_are_corrected(root
     assert not [it for it in (root.path / "run").rglob("*") if it.is_file()]
 
 
+@pytest.mark.parametrize("state", ["inactive", "failed"])
+def test_stopping_a_refused_server_does_not_skip_the_check(root: Root, state: str) -> None:
+    root.set(mistakes=MISTAKES)
+    root.install("0.8.0")
+    root.set(state=state)
+    assert root.dpkg("--configure", "minidynamo").returncode != 0 and root.next_binary() == "0.7.0"
+    root.set(mistakes="")
+    assert root.dpkg("--configure", "minidynamo").returncode == 0 and root.next_binary() == "0.8.0"
+
+
 def test_the_old_package_ends_a_refused_upgrade(root: Root) -> None:
     root.set(mistakes=MISTAKES)
     root.install("0.8.0")
