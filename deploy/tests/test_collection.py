@@ -486,6 +486,32 @@ def test_the_check_gets_the_operators_drop_ins_and_loses_no_refusal(tmp_path: Pa
     assert f"server {flags} all own none\n1\n" in str(refusal.value)
 
 
+@pytest.mark.parametrize(
+    ("written", "checked"),
+    [
+        ("/etc/minidynamo/keys.toml", "{}/keys/keys.toml"),
+        ("%E/%N/keys.toml", "{}/keys/keys.toml"),
+        ("%E/minidynamo/own.toml", "/etc/minidynamo/own.toml"),
+        ("%S/minidynamo/100%%S", "/var/lib/minidynamo/100%S"),
+        ("%d/own", "/srv/own.toml"),
+        ("%d/staged", "{}/keys/keys.toml"),
+    ],
+)
+def test_the_check_reads_the_files_of_the_next_start(written: str, checked: str, tmp_path: Path, monkeypatch) -> None:
+    unit = f"""[Service]
+        LoadCredential=own:/srv/own.toml
+        LoadCredential=staged:%E/minidynamo/keys.toml
+        Environment=FILE={written}
+        ExecStart=/usr/bin/minidynamo server --access-keys={written}"""
+    write(tmp_path / "unit", unit)
+    write(tmp_path / "keys/keys.toml", "")
+    write(tmp_path / "systemctl", f'#!/bin/sh\n[ "$1" != cat ] || cat {tmp_path}/unit', 0o755)
+    write(tmp_path / "binary", f'#!/bin/sh\necho "$3 $FILE" >{tmp_path}/seen', 0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    system.check_settings(tmp_path / "binary", "server", tmp_path / "toml", tmp_path / "new", tmp_path / "keys")
+    assert (tmp_path / "seen").read_text().split() == [checked.format(tmp_path)] * 2
+
+
 def test_settings_and_variables_keep_their_values():
     text = "a \"b\" \\ $c 'ä' #"
     settings = {"server": {"workers": 2}, "functions": {"a.b": {"tables": ["x*"], "url": text}}, "x": {"y": True}}

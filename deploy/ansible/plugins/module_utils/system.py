@@ -35,6 +35,8 @@ TOOL = HOME / "minidynamo"
 SEEN_KEYS = HOME / "seen-keys"
 # Room for hundreds of refused settings and policies.
 MAX_REFUSALS_LENGTH = 100_000
+# systemd fills this folder only while the server runs.
+CREDENTIALS = "/run/credentials/minidynamo.service"
 
 
 class Service:
@@ -118,12 +120,34 @@ def parse_variables(text: str) -> dict[str, str]:
     return {name: " ".join(shlex.split(value)) if value.startswith(("'", '"')) else value for name, value in lines}
 
 
+def expand_specifiers(value: str) -> str:
+    """Follows systemd.unit(5). `systemctl show` expands them too, but it loses the quotes of a command's words."""
+    host = socket.gethostname()
+    meanings = {
+        "%%": "%",
+        "%C": "/var/cache",
+        "%d": CREDENTIALS,
+        "%E": "/etc",
+        "%H": host,
+        "%l": host.partition(".")[0],
+        "%L": "/var/log",
+        "%n": f"{SERVER.name}.service",
+        "%N": SERVER.name,
+        "%p": SERVER.name,
+        "%S": "/var/lib",
+        "%t": "/run",
+        "%T": "/tmp",
+        "%V": "/var/tmp",
+    }
+    return re.sub("%.", lambda it: meanings.get(it[0], it[0]), value)
+
+
 def unit_values(unit: str, name: str) -> list[str]:
     """The values of a directive in the output of `systemctl cat`. An empty one discards those before it."""
     values: list[str] = []
     lines = re.sub(r"(?m)^[ \t]*[#;].*\n", "", unit).replace("\\\n", " ")
     for value in re.findall(rf"(?m)^[ \t]*{name}[ \t]*=[ \t]*(.*?)[ \t]*$", lines):
-        values = [*values, value] if value else []
+        values = [*values, expand_specifiers(value)] if value else []
     return values
 
 
@@ -135,6 +159,8 @@ def server_unit() -> str:
 def server_variables(unit: str, own_file: Path) -> dict[str, str]:
     """The variables that systemd gives the server once `own_file` has replaced the collection's file."""
     variables = parse_variables(run("systemctl", "show-environment"))
+    if unit_values(unit, "LoadCredential"):
+        variables["CREDENTIALS_DIRECTORY"] = CREDENTIALS
     for assignment in shlex.split(" ".join(unit_values(unit, "Environment"))):
         name, _, value = assignment.partition("=")
         variables[name] = value
@@ -158,12 +184,28 @@ def server_flags(unit: str, role: str, variables: dict[str, str]) -> list[str]:
     return [part for it in flags for part in (it.split("=", 1) if it.startswith("--") else [it])]
 
 
+def with_new_file(value: str, unit: str, settings: Path, certs: Path) -> str:
+    """If a flag's or a variable's value is a path, returns the file that has the content for the next start."""
+    for credential in unit_values(unit, "LoadCredential"):
+        name, _, source = credential.partition(":")
+        if value == f"{CREDENTIALS}/{name}" and source.startswith("/"):
+            value = source
+    path = Path(value)
+    if path == SETTINGS:
+        return str(settings)
+    if not path.is_relative_to(ETC):
+        return value
+    # The operator's own files are not staged.
+    staged = certs / path.relative_to(ETC)
+    return str(staged) if path == ETC or staged.exists() else value
+
+
 def check_settings(binary: Path, role: str, settings: Path, variables: Path, certs: Path, fully: bool = True) -> None:
     """Runs the unit's command, with these files in place of the installed ones."""
     unit = server_unit()
     environment = server_variables(unit, variables)
-    places = {str(SETTINGS): str(settings), str(ETC): str(certs)}
-    flags = [places.get(it, it) for it in server_flags(unit, role, environment)]
+    flags = [with_new_file(it, unit, settings, certs) for it in server_flags(unit, role, environment)]
+    environment = {name: with_new_file(value, unit, settings, certs) for name, value in environment.items()}
     if "--certs" not in flags:
         flags += ["--certs", str(certs)]
     flags.append("--check-config" if fully else "--print-config")
