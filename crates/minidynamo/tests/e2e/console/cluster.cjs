@@ -124,6 +124,8 @@ async function chooseTheLastTime() {
 /** Returns the text of the question that a button opens, once the router has said whether there is a way back. */
 async function questionOf(opener) {
   await press(opener);
+  // With a backup, the history does not matter.
+  if (opener === "Empty table") await dialog().getByLabel("Create a backup first").uncheck();
   await dialog().getByText("Point-in-time recovery is").waitFor();
   const text = await dialog().innerText();
   await click("Cancel");
@@ -286,8 +288,10 @@ async function isRefusedWithoutDoubt() {
     ["RestoreTableToPointInTime", { SourceTableName: "shop", TargetTableName: "refused", UseLatestRestorableTime: true }],
   ]) {
     await assert.rejects(dynamodb(operation, request), ({ message }) => {
-      assert.match(message, new RegExp(`INVALID_REQUEST.*${keys.new}`));
-      assert.doesNotMatch(message, /may have been applied/);
+      const { error } = JSON.parse(message);
+      assert.equal(error.reason, "INVALID_REQUEST");
+      assert.ok(error.message.includes(keys.new), error.message);
+      assert.doesNotMatch(error.message, /may have been applied/);
       return true;
     });
   }

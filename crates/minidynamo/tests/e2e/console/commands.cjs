@@ -7,7 +7,8 @@ const minidynamo = (...words) => spawnSync(binary, ["--router", router, ...words
 
 /** Returns an error's body too. */
 async function dynamodb(operation, request) {
-  const response = await fetch(endpoint, { method: "POST", headers: { "x-amz-target": `DynamoDB_20120810.${operation}` }, body: JSON.stringify(request) });
+  const headers = { "content-type": "application/x-amz-json-1.0", "x-amz-target": `DynamoDB_20120810.${operation}` };
+  const response = await fetch(endpoint, { method: "POST", headers, body: JSON.stringify(request) });
   return response.json();
 }
 

@@ -8,7 +8,7 @@ async fn the_console_imports_and_explains_like_the_command_line() {
     let directory = Directory::of_this_test();
     let mut dev = dev(&directory)
         .with_variable("MINIDYNAMO_NODES", "1")
-        .with_variable("MINIDYNAMO_CONTROLS", "true");
+        .with_flag("--controls");
     dev.start().await;
     let arguments = [
         format!("http://{}", console_address(&dev).await),

@@ -54,6 +54,12 @@ impl Process {
         }
     }
 
+    #[must_use]
+    pub(crate) fn with_flag(mut self, flag: &str) -> Self {
+        self.command.push(flag.to_owned());
+        self
+    }
+
     /// Runs it through a wrapper program, which must replace itself with it (`exec`).
     #[must_use]
     pub(crate) fn under(mut self, wrapper: &[&str]) -> Self {
