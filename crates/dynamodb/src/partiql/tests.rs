@@ -744,7 +744,8 @@ fn errors(statement: &Value, is_local: bool) -> [Option<Error>; 3] {
 
 #[test]
 fn only_local_refuses_the_forms_that_dynamodb_lacks() {
-    let (remove, nested) = (Some("REMOVE a REMOVE b"), Some("nested literal"));
+    let remove = Some("REMOVE a REMOVE b");
+    let nested = Some("nested literal");
     for (text, problem) in [
         ("UPDATE abc REMOVE a, b WHERE p = ?", remove),
         ("FROM abc WHERE p = ? SET x = 1 REMOVE a, b", remove),
